@@ -1,7 +1,7 @@
 """The seam between page streams and whatever makes pages smaller on their way.
 
 A stream gathers a batch into one piece of memory and asks its encoder how those pages shall travel;
-at the other end a decoder fills such a piece again. Neither ever sees a socket or a VM's memory.
+at the other end a decoder makes such a piece again. Neither ever sees a socket or a VM's memory.
 """
 
 from collections.abc import Sequence
@@ -16,6 +16,13 @@ from agent.runs import Pages
 
 Content = NDArray[np.uint64]
 """Whole pages in one piece: a row of 512 words for each."""
+
+
+def pages_at(content: Content, which: NDArray[np.intp]) -> Content:
+    """Those at these ascending positions; no copy is made of neighbours."""
+    if len(which) and which[-1] - which[0] == len(which) - 1:
+        return content[which[0] : which[-1] + 1]
+    return content[which]
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -60,8 +67,8 @@ class Encoder(Protocol):
 class Decoder(Protocol):
     """One for each stream, used by its thread only."""
 
-    def decode(self, kind: Kind, numbers: Pages, payload: memoryview, out: Content) -> None:
-        """Fill `out` with the pages' bytes, or raise BadBatch, also for a kind that is not done.
+    def decode(self, kind: Kind, numbers: Pages, payload: memoryview, room: Content) -> Content:
+        """The pages' bytes, in `room` or elsewhere; BadBatch, also for a kind that is not done.
 
-        For DELTA `out` holds what the target has of these pages now. `payload` is hostile.
+        For DELTA `room` holds what the target has of these pages now. `payload` is hostile.
         """

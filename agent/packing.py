@@ -55,35 +55,35 @@ class Unpacker:
         # A frame says how much must be remembered to read it, and that much would be allocated.
         self._decompressor = zstandard.ZstdDecompressor(max_window_size=_WINDOW_BYTES_MAX)
 
-    def unpack(self, payload: memoryview, pages: NDArray[np.uint64]) -> None:
-        """Fill `pages` from exactly one frame of exactly their bytes, or raise `BadBatch`."""
+    def unpack(self, payload: memoryview, pages: int) -> NDArray[np.uint64]:
+        """So many pages, read-only, from exactly one frame of exactly their bytes; `BadBatch`."""
         try:
             told = zstandard.get_frame_parameters(payload)
             # Asked first, since so many bytes are allocated before the first one is unpacked.
-            if told.content_size != pages.nbytes:
+            if told.content_size != pages * PAGE_BYTES:
                 raise BadBatch(
-                    f"a frame of {told.content_size} bytes for {len(pages)} pages of {PAGE_BYTES}"
+                    f"a frame of {told.content_size} bytes for {pages} pages of {PAGE_BYTES}"
                 )
             if told.dict_id:
                 raise BadBatch(f"a frame that needs dictionary {told.dict_id}; none is known")
             content = self._decompressor.decompress(
-                payload, max_output_size=pages.nbytes, allow_extra_data=False
+                payload, max_output_size=pages * PAGE_BYTES, allow_extra_data=False
             )
         except zstandard.ZstdError as error:
             raise BadBatch(f"a batch that cannot be unpacked: {error}") from None
-        _fill(pages, content)
+        return _as_pages(content, pages)
 
 
-def unpack_block(payload: memoryview, pages: NDArray[np.uint64]) -> None:
-    """Fill `pages` from one block of lz4 with exactly their bytes, or raise `BadBatch`."""
+def unpack_block(payload: memoryview, pages: int) -> NDArray[np.uint64]:
+    """So many pages, read-only, from one block of lz4 with exactly their bytes; `BadBatch`."""
     try:
-        content = lz4.block.decompress(payload, uncompressed_size=pages.nbytes)
+        content = lz4.block.decompress(payload, uncompressed_size=pages * PAGE_BYTES)
     except lz4.block.LZ4BlockError as error:
         raise BadBatch(f"a block that cannot be unpacked: {error}") from None
-    _fill(pages, content)
+    return _as_pages(content, pages)
 
 
-def _fill(pages: NDArray[np.uint64], content: bytes) -> None:
-    if len(content) != pages.nbytes:
-        raise BadBatch(f"{len(content)} bytes were packed for {len(pages)} pages")
-    pages.reshape(-1)[:] = np.frombuffer(content, dtype=np.uint64)
+def _as_pages(content: bytes, pages: int) -> NDArray[np.uint64]:
+    if len(content) != pages * PAGE_BYTES:
+        raise BadBatch(f"{len(content)} bytes were packed for {pages} pages")
+    return np.frombuffer(content, dtype=np.uint64).reshape(pages, -1)

@@ -24,7 +24,7 @@ class Runs:
 
     @property
     def pages(self) -> int:
-        return int(self.counts.sum())
+        return int(self.counts[0] if len(self.counts) == 1 else self.counts.sum())
 
     @property
     def ends(self) -> Pages:
@@ -32,6 +32,8 @@ class Runs:
 
     def numbers(self) -> Pages:
         """The number of every page in the set, in ascending order."""
+        if len(self) == 1:
+            return np.arange(self.starts[0], self.starts[0] + self.counts[0])
         before = np.cumsum(self.counts) - self.counts
         return np.repeat(self.starts - before, self.counts) + np.arange(self.pages)
 
@@ -69,6 +71,8 @@ def runs_from_numbers(numbers: Pages) -> Runs:
     """The pages with these numbers, which must ascend without repetition."""
     if len(numbers) == 0:
         return no_runs()
+    if numbers[-1] - numbers[0] == len(numbers) - 1:
+        return Runs(numbers[:1].astype(np.int64), np.array([len(numbers)], np.int64))
     breaks = np.flatnonzero(numbers[1:] != numbers[:-1] + 1) + 1
     first = np.concatenate(([0], breaks))
     after = np.concatenate((breaks, [len(numbers)]))

@@ -9,7 +9,7 @@ from numpy.typing import NDArray
 from agent.batches import Kind
 from agent.compression import Compression
 from agent.delta import apply, difference
-from agent.encoding import Content, Decoder, Encoder, Packed
+from agent.encoding import Content, Decoder, Encoder, Packed, pages_at
 from agent.io.packers import Packers
 from agent.kept_image import Hashes, kept_among
 from agent.packing import LZ4, Unpacker, unpack_block
@@ -18,9 +18,6 @@ from agent.sent_pages import SentPages
 from protocol.errors import BadBatch
 from protocol.names import PAGE_BYTES
 from protocol.travel import Compress, Travel
-
-PIECE_PAGES = 64
-"""Pages behind one frame: more would be hardly smaller, and fewer threads could work on a batch."""
 
 TRIED_PAGES = 64
 """Pages of a batch with which a level of packing is tried."""
@@ -123,8 +120,7 @@ class StreamEncoder:
         if not len(known):
             return [], everything
         old = self._sent_pages.copies(numbers[known])
-        new = content if len(known) == len(numbers) else content[known]
-        delta = difference(old, new, self._delta_bytes_max)
+        delta = difference(old, pages_at(content, known), self._delta_bytes_max)
         return _parted(Packed(Kind.DELTA, known[delta.which], delta.payload), everything)
 
     def _pack(self, rest: Positions, content: Content) -> list[Packed]:
@@ -144,8 +140,8 @@ class StreamEncoder:
         """Piece by piece; those that become no smaller are PAGES."""
         if not len(which):
             return []
-        pages = content if len(which) == len(content) else content[which]
-        piece_pages = min(PIECE_PAGES, -(-len(which) // 2))
+        pages = pages_at(content, which)
+        piece_pages = -(-len(which) // self._packers.threads)
         starts = range(0, len(which), piece_pages)
         pieces = [pages[start : start + piece_pages] for start in starts]
         began = time.monotonic()
@@ -185,15 +181,16 @@ class StreamDecoder:
         self._image = image
         self._unpacker = Unpacker()
 
-    def decode(self, kind: Kind, numbers: Pages, payload: memoryview, out: Content) -> None:
+    def decode(self, kind: Kind, numbers: Pages, payload: memoryview, room: Content) -> Content:
         match kind:
             case Kind.ZSTD:
-                self._unpacker.unpack(payload, out)
+                return self._unpacker.unpack(payload, len(numbers))
             case Kind.LZ4:
-                unpack_block(payload, out)
+                return unpack_block(payload, len(numbers))
             case Kind.DELTA:
-                apply(payload, out)
+                apply(payload, room)
+                return room
             case Kind.KEPT if self._image is not None:
-                out[:] = self._image[numbers]
+                return self._image[numbers]
             case _:
                 raise BadBatch(f"a batch of kind {kind.name} is not for this target")

@@ -26,7 +26,7 @@ from agent.batches import (
     encode_sums,
     to_send_again,
 )
-from agent.encoding import Content, Encoder, Packed
+from agent.encoding import Content, Encoder, Packed, pages_at
 from agent.io.pages import PageStore, gather, sums_in, vectors_of, zeros_in, zeros_of
 from agent.io.rounds import Round, Tally
 from agent.io.stream import Stream
@@ -235,8 +235,7 @@ class Lane:
 
     def _send_part(self, job: Round, part: Packed, numbers: Pages, content: Content) -> None:
         runs = runs_from_numbers(numbers[part.which])
-        if len(part.which) < len(numbers):
-            content = content[part.which]
+        content = pages_at(content, part.which)
         if part.kind is Kind.PAGES:
             self._send_content(job, runs, content)
             return

@@ -25,6 +25,11 @@ class Packers:
             # They end when the last reference to this pool goes, and start when first needed.
             self._pool = concurrent.futures.ThreadPoolExecutor(self._helpers, "packing")
 
+    @property
+    def threads(self) -> int:
+        """How many can work on one batch."""
+        return self._helpers + 1
+
     def pack(self, pieces: Sequence[Content], level: int) -> list[bytes | None]:
         """A frame for each piece, or None where that would save next to nothing."""
         found: list[bytes | None] = [None] * len(pieces)

@@ -274,7 +274,7 @@ class PageReceiver:
         content = room[: len(numbers)]
         if header.kind is Kind.DELTA:
             gather(self._array, numbers, room)
-        self._decoder.decode(header.kind, numbers, payload.toreadonly(), content)
+        content = self._decoder.decode(header.kind, numbers, payload.toreadonly(), content)
         if header.checksum:
             _refuse_if_changed(header, runs, checksum_of(content), header.checksum)
         self._fresh[numbers] = False

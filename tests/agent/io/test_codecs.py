@@ -244,7 +244,7 @@ def test_whatever_is_written_between_rounds_the_target_can_follow(
                     continue
                 assert len(part.payload) < len(which) * PAGE_BYTES
                 out = there[which]
-                decoder.decode(part.kind, which, memoryview(part.payload), out)
+                out = decoder.decode(part.kind, which, memoryview(part.payload), out)
                 there[which] = out
             assert sorted(seen) == numbers.tolist()
             encoder.sent(len(numbers) * 1000, 0.001)

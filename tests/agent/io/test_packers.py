@@ -7,7 +7,7 @@ import pytest
 
 from agent.io.packers import Packers
 from agent.packing import Unpacker
-from tests.agent.contents import empty, half_random, random_pages, text_pages
+from tests.agent.contents import half_random, random_pages, text_pages
 
 
 def test_every_piece_is_packed_once_and_stands_where_it_stood() -> None:
@@ -18,8 +18,7 @@ def test_every_piece_is_packed_once_and_stands_where_it_stood() -> None:
     assert [place for place, frame in enumerate(frames) if frame is None] == [7]
     for piece, frame in zip(pieces, frames, strict=True):
         if frame is not None:
-            out = empty(8)
-            Unpacker().unpack(memoryview(frame), out)
+            out = Unpacker().unpack(memoryview(frame), 8)
             assert np.array_equal(out, piece)
 
 
