@@ -42,6 +42,9 @@ TOMBSTONE_REVISIONS = 10_000
 
 WATCH_PAGE_ROWS = 256
 
+LOG_BYTES = 4 << 20
+"""What the log grows to before SQLite writes it from its beginning again: 1,000 pages."""
+
 LAYOUT = (
     "CREATE TABLE rows (key TEXT PRIMARY KEY, revision INTEGER NOT NULL, value BLOB) WITHOUT ROWID",
     "CREATE INDEX rows_by_revision ON rows (revision)",
@@ -134,7 +137,8 @@ class SqliteStore:
 
     def _written(self, keys: Collection[str]) -> None:
         """Called on the store's thread: watchers hear of it even if the asker was cancelled."""
-        self._loop.call_soon_threadsafe(self._ring, keys)
+        if self._bells:  # who hangs one up later looks into the file behind this transaction
+            self._loop.call_soon_threadsafe(self._ring, keys)
 
     def _ring(self, keys: Collection[str]) -> None:
         for bell, prefix in self._bells.items():
@@ -164,12 +168,13 @@ class _File:
             gone = db.execute("DELETE FROM rows WHERE value IS NULL AND revision <= ?", (until,))
             if gone.rowcount > 0:
                 db.execute("UPDATE forgotten SET revision = ?", (until,))
+        _lay_out_log(self._path)
         _sync_folder(self._path.parent)
 
     def transact(self, txn: Txn, writes: Sequence[tuple[str, bytes | None]]) -> Result:
         with self._transaction([key for key, _ in writes]) as db:
-            compared = [_get(db, compare.key) for compare in txn.compares]
-            if refused := store.refusal(txn, store.term_of(_get(db, TERM_KEY)), compared):
+            changed = [_get(db, key) for key in _changed(db, txn)]
+            if refused := store.refusal(txn, store.term_of(_get(db, TERM_KEY)), changed):
                 return refused
             return Applied(_write(db, writes))
 
@@ -271,6 +276,17 @@ def _connected(path: Path) -> sqlite3.Connection:
     return db
 
 
+def _lay_out_log(path: Path) -> None:
+    """Give the log its size beforehand: a commit that makes it longer has to flush that, too.
+
+    SQLite reads a log up to the first frame without its salt and checksum, which zeros lack ("WAL
+    File Format" in its documentation). Where there is no room for them commits are only slower.
+    """
+    with contextlib.suppress(OSError), Path(f"{path}-wal").open("r+b", buffering=0) as log:
+        log.write(bytes(max(0, LOG_BYTES - log.seek(0, os.SEEK_END))))
+        os.fsync(log.fileno())
+
+
 def _row(key: str, content: bytes | None, revision: int) -> Row:
     return Row(key, None if content is None else store.unpack(content), revision)
 
@@ -280,6 +296,15 @@ def _get(db: sqlite3.Connection, key: str) -> Row:
         "SELECT key, value, revision FROM rows WHERE key = ? AND value IS NOT NULL", (key,)
     ).fetchone()
     return Row(key, None, 0) if found is None else _row(*found)
+
+
+def _changed(db: sqlite3.Connection, txn: Txn) -> list[str]:
+    """The keys of compared rows that have another revision; no value is read for it."""
+    keys = [compare.key for compare in txn.compares]
+    places = ",".join("?" * len(keys))
+    found = f"SELECT key, revision FROM rows WHERE key IN ({places}) AND value IS NOT NULL"
+    revisions = dict(db.execute(found, keys))
+    return [one.key for one in txn.compares if revisions.get(one.key, 0) != one.revision]
 
 
 def _revision(db: sqlite3.Connection) -> int:

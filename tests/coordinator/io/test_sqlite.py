@@ -137,11 +137,19 @@ async def test_a_commit_that_the_disk_did_not_confirm_is_indefinite_and_then_dec
     async with opened(tmp_path / "db") as store:
         term = await store.take_term(0, "c1")
         change = Txn(term, (Compare("vm/a", 0),), (Put("vm/a", {"n": 1}),))
-        with files_no_larger_than((tmp_path / "db-wal").stat().st_size):
+        used_bytes = len((tmp_path / "db-wal").read_bytes().rstrip(b"\0"))
+        with files_no_larger_than(used_bytes):
             assert isinstance(await store.transact(change), Indefinite)
 
         assert await store.get("vm/a") == Row("vm/a", None, 0)
         assert await store.transact(change) == Applied(2)
+
+
+async def test_a_commit_need_not_make_the_log_longer(tmp_path: Path) -> None:
+    async with opened(tmp_path / "db") as store:
+        term = await store.take_term(0, "c1")
+        with files_no_larger_than((tmp_path / "db-wal").stat().st_size):
+            assert await store.transact(Txn(term, puts=(Put("vm/a", {}),))) == Applied(2)
 
 
 async def test_a_failure_before_the_commit_is_definite(tmp_path: Path) -> None:
