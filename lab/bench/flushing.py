@@ -16,12 +16,12 @@ REST_S = 0.01
 
 def flush_s(folder: Path) -> float:
     """To have as much on the disk of `folder`, where there was something before: the median."""
-    took_s = []
+    took_s, content = [], os.urandom(COMMIT_BYTES)
     with tempfile.TemporaryFile(dir=folder, buffering=0) as file:
         for _ in range(TRIES + 1):
             sleep(REST_S)
             began_s = perf_counter()
-            os.pwrite(file.fileno(), os.urandom(COMMIT_BYTES), 0)
+            os.pwrite(file.fileno(), content, 0)
             os.fdatasync(file.fileno())
             took_s.append(perf_counter() - began_s)
     return median(took_s[1:])
