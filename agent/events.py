@@ -208,10 +208,10 @@ class MirrorFailed:
 
 @dataclass(frozen=True, slots=True)
 class GuestResumed:
-    """The guest has made its first step again, `resume_s` after its last hold went."""
+    """The guest runs again: it began its first step `ago_s` before this was heard."""
 
     vm: VmName
-    resume_s: float
+    ago_s: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)

@@ -122,11 +122,10 @@ def step(state: State, event: Event, order: Migrate, here: Here, now: float) -> 
             return state, (progress(order, here, at, trip, moved_pages=pages),)
         case Copying(trip, has_landed), RoundSent(_, record):
             trip = replace(trip, rounds=(*trip.rounds, stamped(record, trip)))
+            if has_landed:
+                return _round_landed(trip, order, here, now)
             ended = SayToPeer(order.attempt, RoundEnded(order.attempt, record.round, record.pages))
-            if not has_landed:
-                return Landing(trip, now), (ended,)
-            after, actions = _round_landed(trip, order, here, now)
-            return after, (ended, *actions)
+            return Landing(trip, now), (ended,)
         case Copying(trip), PeerSaid(_, RoundReceived(_, number)) if number == len(trip.rounds):
             return Copying(trip, landed=True), ()
         case Landing(trip, since_s), PeerSaid(_, RoundReceived(_, number)) if (
@@ -146,15 +145,12 @@ def step(state: State, event: Event, order: Migrate, here: Here, now: float) -> 
             return last_pages_sent(state, event, order, here)
         case Listing(), _ if (listed := listing(state, event, order, here, now)) is not None:
             return listed
-        case (
-            (AwaitingState() | SendingLast(Switch(at_once=True), received=False)),
-            PeerSaid(_, StateReceived(_, digest, verify_s)),
-        ):
+        case AwaitingState(), PeerSaid(_, StateReceived(_, digest, verify_s)):
             if digest != state.switch.digest:
                 return _give_up(state, DIFFERS, order, here)
             return received(state, verify_s, order, here, now)
         case (
-            (OpeningStorage() | SendingLast(received=True, opened=False)),
+            (OpeningStorage() | SendingLast(Switch(at_once=True), opened=False)),
             PeerSaid(_, StorageOpened()),
         ):
             return opened(state, order, here, now)

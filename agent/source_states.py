@@ -140,12 +140,11 @@ class Draining:
 
 @dataclass(frozen=True, slots=True)
 class SendingLast:
-    """S9: the guest is paused, its last pages and its state travel. What the target has already
-    said, where it was asked for all at once: everything was `received`, the disks are `opened`.
+    """S9: the guest is paused, its last pages and its state travel. `opened`: a target that was
+    asked for all at once has answered before our own streams.
     """
 
     switch: Switch
-    received: bool = False
     opened: bool = False
 
 
@@ -316,10 +315,9 @@ _FORWARD = (
     ("Pausing", "GuestPaused: its disk has not answered all", "Draining"),
     ("Draining", "GuestSettled", "SendingLast"),
     ("SendingLast", "LastPagesSent", "AwaitingState"),
-    ("SendingLast", "LastPagesSent: the target has them", "OpeningStorage"),
+    ("SendingLast", "LastPagesSent: all was asked for at once", "OpeningStorage"),
     ("SendingLast", "LastPagesSent: and its disks are open", "Deciding"),
     ("SendingLast", "LastPagesSent: and its disks are open, no coordinator", "Consenting"),
-    ("SendingLast", "StateReceived: another digest", "GivenUp"),
     ("AwaitingState", "StateReceived: the same digest", "OpeningStorage"),
     ("OpeningStorage", "StorageOpened", "Deciding"),
     ("OpeningStorage", "StorageOpened: no coordinator", "Consenting"),

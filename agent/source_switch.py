@@ -1,8 +1,8 @@
 """S9 to S11 at the source: the guest stands still, so all that can go on beside its pages does.
 
 Where the memory is not compared and nothing of the VM lies on shared storage, S9's state and S10
-are asked for as soon as the guest stands. The target answers both only once it has all pages, so
-its answers mean what they mean one after the other.
+are asked for in one word as soon as the guest stands. The target answers in one, once it has all
+pages.
 """
 
 from dataclasses import replace
@@ -44,9 +44,10 @@ def stood(switch: Switch, order: Migrate, here: Here, now: float) -> Next:
     if order.verify is not Verify.OFF or here.has_files:
         return SendingLast(switch), (last, told)
     switch = replace(switch, at_once=True)
-    state = DeviceState(order.attempt, order.vm, order.epoch, number, switch.steps, b"")
-    asks = (SayToPeer(order.attempt, state), _open(order))
-    return SendingLast(switch), (last, *asks, told)
+    device = DeviceState(
+        order.attempt, order.vm, order.epoch, number, switch.steps, b"", with_storage=True
+    )
+    return SendingLast(switch), (last, SayToPeer(order.attempt, device), told)
 
 
 def _leave_behind(switch: Switch, order: Migrate, here: Here, told: Tell) -> Next:
@@ -65,42 +66,37 @@ def last_pages_sent(state: SendingLast, sent: LastPagesSent, order: Migrate, her
     switch, record = state.switch, sent.record
     trip = replace(switch.trip, rounds=(*switch.trip.rounds, record))
     switch = replace(switch, trip=trip, digest=sent.digest, verify_s=sent.verify_s)
-    ended = SayToPeer(order.attempt, RoundEnded(order.attempt, record.round, record.pages))
     if state.opened:
-        after, actions = consent(switch, order, here)
-        return after, (*actions, ended)
-    if state.received:
-        return OpeningStorage(switch), (ended,)
+        return consent(switch, order, here)
     if switch.at_once:
-        return AwaitingState(switch), (ended,)
+        return OpeningStorage(switch), ()
+    ended = SayToPeer(order.attempt, RoundEnded(order.attempt, record.round, record.pages))
     device = DeviceState(
         order.attempt, order.vm, order.epoch, record.round, switch.steps, sent.digest
     )
     return AwaitingState(switch), (ended, SayToPeer(order.attempt, device))
 
 
-def received(
-    state: SendingLast | AwaitingState, verify_s: float, order: Migrate, here: Here, now: float
-) -> Next:
+def received(state: AwaitingState, verify_s: float, order: Migrate, here: Here, now: float) -> Next:
     """The target has all pages, and they are what they were here."""
     switch = state.switch
     verify_s += switch.verify_s
     last_pages = ("last pages", now - switch.part_s - verify_s)
     parts = (last_pages, ("verify", verify_s)) if switch.digest else (last_pages,)
     switch = switch.ended(now, *parts)
-    if isinstance(state, SendingLast):
-        return SendingLast(switch, received=True), ()
-    if switch.at_once:
-        return OpeningStorage(switch), ()
     told = progress(order, here, Step.STORAGE, switch.trip)
     return OpeningStorage(switch), (told, _open(order))
 
 
 def opened(state: SendingLast | OpeningStorage, order: Migrate, here: Here, now: float) -> Next:
     """Nothing is left to do but to decide, once it is known here, too, what was sent."""
-    switch = state.switch.ended(now, ("storage", now - state.switch.part_s))
+    switch, waited_s = state.switch, now - state.switch.part_s
+    if switch.at_once:  # S10 went on beside the pages
+        switch = switch.ended(now, ("last pages", waited_s), ("storage", 0.0))
+    else:
+        switch = switch.ended(now, ("storage", waited_s))
     if isinstance(state, SendingLast):
-        return SendingLast(switch, received=True, opened=True), ()
+        return SendingLast(switch, opened=True), ()
     return consent(switch, order, here)
 
 

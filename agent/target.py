@@ -130,6 +130,8 @@ def step(state: State, event: Event, order: Reserve, here: Here, now: float) -> 
             return Receiving(), ()
         case Receiving(), RoundLanded(_, number, pages):
             return Receiving(number), (_round_received(order, number, pages),)
+        case Receiving(landed), PeerSaid(_, DeviceState(digest=b"", with_storage=True) as device):
+            return Opening() if landed >= device.round else Preparing(device), (_open(order),)
         case Receiving(landed), PeerSaid(_, DeviceState() as device):
             return _gathered(device, order) if landed >= device.round else (Gathering(device), ())
         case Gathering(device), RoundLanded(_, number, pages):
@@ -137,8 +139,6 @@ def step(state: State, event: Event, order: Reserve, here: Here, now: float) -> 
                 return state, (_round_received(order, number, pages),)
             after, actions = _gathered(device, order)
             return after, (_round_received(order, number, pages), *actions)
-        case Gathering(device), PeerSaid(_, OpenStorage()) if not device.digest:
-            return Preparing(device), (_open(order),)
         case Preparing(are_open=False), StorageDone():
             return replace(state, are_open=True), ()
         case Preparing(device, are_open), RoundLanded(_, number, pages):
@@ -233,7 +233,7 @@ def _after_prepared(
                 return Done(ended), (CloseAttempt(order.attempt), Tell(ended))
             return resuming(ended, decided.epoch, missing, order, here, now)
         case Resuming(pull=pulled), GuestResumed() if pulled is None or not pulled.awaits_late:
-            return resumed(state, order, here, now)
+            return resumed(state, order, here, now - event.ago_s)
         case GivenUp(told), VmDestroyed() | VmLost():
             return GivenUp(told, cleared=True), ()
         case GivenUp(told), LeaderHeard():
@@ -284,11 +284,10 @@ def _gathered(device: DeviceState, order: Reserve) -> Next:
 
 
 def _all_here(are_open: bool, order: Reserve) -> Next:
-    """The last pages have landed beside S10; that they have is said with their state."""
-    landed = SayToPeer(order.attempt, StateReceived(order.attempt, b"", 0.0))
+    """The last pages have landed beside S10; one word says both."""
     if not are_open:
-        return Opening(), (landed,)
-    return Prepared(), (landed, SayToPeer(order.attempt, StorageOpened(order.attempt)))
+        return Opening(), ()
+    return Prepared(), (SayToPeer(order.attempt, StorageOpened(order.attempt)),)
 
 
 def _open(order: Reserve) -> Action:

@@ -66,9 +66,9 @@ def _known(state: Resuming, pages: int, order: Reserve, here: Here, now: float) 
     return Resuming(ended, state.epoch, now, pulled), (release,)
 
 
-def resumed(state: Resuming, order: Reserve, here: Here, now: float) -> Next:
-    """S12 is over; the attempt goes on until the last page is here."""
-    parts = (*state.ended.parts, Part("resume", max(0.0, now - state.since_s)))
+def resumed(state: Resuming, order: Reserve, here: Here, at_s: float) -> Next:
+    """S12 was over at `at_s`; the attempt goes on until the last page is here."""
+    parts = (*state.ended.parts, Part("resume", max(0.0, at_s - state.since_s)))
     ended = replace(state.ended, term=here.term, parts=parts)
     announce = Announce(order.vm, state.epoch)
     if state.pull is not None and not state.pull.is_done:

@@ -273,7 +273,6 @@ class Driver:
             case actions.SetThrottle(vm, share):
                 self._vms.set_throttle(vm, share)
             case actions.DestroyVm(vm, moved):
-                self._target.close_storage(vm)
                 self._spawn(self._destroy(vm, moved, self._closing.pop(vm, [])))
             case actions.ObserveGuests():
                 for seen in list(self._vms.observe()):

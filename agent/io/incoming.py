@@ -47,9 +47,9 @@ from agent.io.vms import Vms
 from agent.pull_words import PunchPages
 from agent.resume_words import CopyBroke, SourceReturned
 from protocol.codec import LENGTH
-from protocol.errors import ClusterError, PeerUnreachable
+from protocol.errors import ClusterError, PeerUnreachable, Refused
 from protocol.messages import Abandoned, Greeting, MigrationMessage, PullGreeting
-from protocol.names import AttemptId, Hold, NetworkName, VmName
+from protocol.names import AttemptId, Epoch, Hold, NetworkName, VmName
 
 GREETED_WITHIN_S = 5.0
 ACCEPT_AGAIN_S = 0.1
@@ -273,6 +273,7 @@ class Target:
         vm = incoming.vm
         try:
             await self._vms.make(order.vm, vm, order.epoch, boot=False)
+            self._register(order)
         except (ClusterError, OSError) as error:
             self._attempts.pop(order.attempt, None)
             vm.making = None
@@ -282,6 +283,13 @@ class Target:
         vm.making = None
         incoming.fresh = np.full(order.spec.pages, not vm.has_old_pages)
         self._feed(ReserveDone(order.attempt))
+
+    def _register(self, order: Reserve) -> None:
+        """Now, so that no paused guest waits for the file; under the epoch that a commit gives."""
+        try:
+            self._storage.register(order.vm, Epoch(order.epoch + 1), order.spec)
+        except OSError as error:
+            raise Refused(f"The configuration of {order.vm} cannot be written: {error}") from error
 
     # ---- S8, S9 and S14 of a post-copy
 
@@ -319,7 +327,6 @@ class Target:
 
     async def _open_storage(self, order: OpenStorage, vm: Vm) -> None:
         try:
-            self._storage.register(order.vm, order.epoch, vm.spec)
             await self._vms.open_disk(order.vm, vm, order.epoch)
         except (ClusterError, OSError) as error:
             self._feed(StorageFailed(order.attempt, f"{order.vm}: {error}"))
@@ -327,7 +334,7 @@ class Target:
             self._feed(StorageDone(order.attempt))
 
     def close_storage(self, vm: VmName) -> None:
-        with contextlib.suppress(OSError):  # what is left there is replaced by the next open
+        with contextlib.suppress(OSError):  # what is left there is replaced when it comes again
             self._storage.unregister(vm)
 
     # ---- the end

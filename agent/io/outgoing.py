@@ -26,6 +26,7 @@ from agent.io.passes import Pass, send_pass
 from agent.io.serving import Serving
 from agent.io.sparing import sparing
 from agent.io.talk import Talk
+from agent.io.threads import ahead
 from agent.io.tracker import DirtyTracker
 from agent.io.vm import VmWorker
 from agent.io.vms import Vms
@@ -34,7 +35,7 @@ from agent.pull_words import MapDrawn, OpenPull, SendLate
 from agent.pulls import missing_of, missing_parts
 from agent.resume_words import CopyBroke, Reconnect, Reconnected
 from agent.runs import Runs, no_runs
-from protocol.errors import ClusterError, PeerUnreachable
+from protocol.errors import ClusterError, NotReady, PeerUnreachable
 from protocol.messages import (
     MigrationMessage,
     RoundRecord,
@@ -44,6 +45,8 @@ from protocol.travel import Travel
 
 PROGRESS_EVERY_S = 0.2
 GONE = "the VM is gone from the source."
+
+PassJob = asyncio.Future[RoundRecord]
 
 
 @dataclass(slots=True)
@@ -58,7 +61,7 @@ class Outgoing:
     travel: Travel
     stop: threading.Event = field(default_factory=threading.Event)
     job: asyncio.Task[None] | None = None
-    pass_job: asyncio.Future[RoundRecord] | None = None
+    pass_job: PassJob | None = None
     talk: Talk | None = None
     sender: PageSender | None = None
     tracker: DirtyTracker | None = None
@@ -213,19 +216,31 @@ class Source:
         going.job = self._spawn(self._send_round(order, going, going.turn))
 
     async def _send_round(self, order: SendRound, going: Outgoing, turn: int) -> None:
+        vm = self._vms.get(going.vm)
+        if vm is not None and going.tracker is None:
+            await vm.end_watches()
+        if going.turn != turn:
+            return  # it has not begun, and the connection that it was for is gone
         asked = Pass(order.round, rate_bytes_per_s=_least(order.rate_bytes_per_s, going))
-        if (record := await self._round(order.attempt, going, turn, asked)) is not None:
+        throttle = 0.0 if vm is None or vm.worker is None else vm.worker.throttle
+        meter = Meter(going.leaves_by)
+        job = self._begin_pass(going, asked)
+        if (record := await self._passed(order.attempt, going, turn, job)) is not None:
+            record = replace(record, throttle=throttle, nic_bytes=meter.sent_bytes())
             going.parts = [part for part in going.parts if part.round_no == order.round]
             self._feed(RoundSent(order.attempt, with_parts(record, going.parts)))
 
     def send_last_pages(self, order: SendLastPages) -> None:
         """Ends in LastPagesSent or PeerLost."""
         going = self._attempts[order.attempt]
-        going.job = self._spawn(self._send_last_pages(order, going, going.turn))
+        asked = Pass(order.round, True, _least(order.rate_bytes_per_s, going))
+        job = self._begin_pass(going, asked)
+        going.job = self._spawn(self._end_last_pages(order, going, going.turn, job))
 
-    async def _send_last_pages(self, order: SendLastPages, going: Outgoing, turn: int) -> None:
-        rate = _least(order.rate_bytes_per_s, going)
-        record = await self._round(order.attempt, going, turn, Pass(order.round, True, rate))
+    async def _end_last_pages(
+        self, order: SendLastPages, going: Outgoing, turn: int, job: PassJob
+    ) -> None:
+        record = await self._passed(order.attempt, going, turn, job)
         if record is None:
             return
         digest, began_s = b"", boottime()
@@ -278,36 +293,43 @@ class Source:
         if (serving := self._attempts[attempt].serving) is not None:
             serving.tell()
 
-    async def _round(
-        self, attempt: AttemptId, going: Outgoing, turn: int, asked: Pass
-    ) -> RoundRecord | None:
-        vm = self._vms.get(going.vm)
-        if vm is not None and going.tracker is None:
-            await vm.end_watches()
-        if going.turn != turn:
-            return None  # it has not begun, and the connection that it was for is gone
-        if vm is None or vm.is_ending or going.sender is None:
-            self._feed(PeerLost(attempt, GONE))
-            return None
+    # ---- passes
+
+    def _begin_pass(self, going: Outgoing, asked: Pass) -> PassJob:
+        """It is under way when this returns; one that could not begin has failed already."""
         assert going.pass_job is None or going.pass_job.done(), "one pass at a time"
+        try:
+            going.pass_job = self._pass_of(going, asked)
+        except (ClusterError, OSError) as error:
+            going.pass_job = asyncio.get_running_loop().create_future()
+            going.pass_job.set_exception(error)
+        return going.pass_job
+
+    def _pass_of(self, going: Outgoing, asked: Pass) -> PassJob:
+        vm = self._vms.get(going.vm)
+        if vm is None or vm.is_ending or going.sender is None:
+            raise NotReady(GONE)
         assert vm.worker is not None, "a VM that migrates has a worker"
         assert vm.memory is not None, "and memory"
-        throttle, began_s = vm.worker.throttle, boottime()
-        meter = Meter(() if asked.is_last else going.leaves_by)
+        if going.tracker is None or going.dirty is None:
+            going.tracker = sparing(self._tracker(vm.worker), vm.memory.pages)
+            going.dirty = DirtyPages(going.tracker, going.travel.marking, vm.memory.pages)
+        job = asyncio.ensure_future(self._pass(asked, going.dirty, going.sender, going.stop))
+        vm.use(job)
+        return job
+
+    async def _passed(
+        self, attempt: AttemptId, going: Outgoing, turn: int, job: PassJob
+    ) -> RoundRecord | None:
+        """Its record; None if it has failed, which the core is told, or its connection is gone."""
+        began_s = boottime()
         try:
-            if going.tracker is None or going.dirty is None:
-                going.tracker = sparing(self._tracker(vm.worker), vm.memory.pages)
-                going.dirty = DirtyPages(going.tracker, going.travel.marking, vm.memory.pages)
-            sender = going.sender
-            job = asyncio.ensure_future(self._pass(asked, going.dirty, sender, going.stop))
-            vm.use(job)
-            going.pass_job = job
             while not job.done():
                 await asyncio.wait({job}, timeout=PROGRESS_EVERY_S)
-                if not job.done():
-                    self._heard(going, turn, PagesMoved(attempt, sender.moved_pages))
+                if not job.done() and going.sender is not None:
+                    self._heard(going, turn, PagesMoved(attempt, going.sender.moved_pages))
             going.pass_s = boottime() - began_s
-            record = replace(job.result(), throttle=throttle, nic_bytes=meter.sent_bytes())
+            record = job.result()
             return record if going.turn == turn else None
         except PeerUnreachable as error:
             self._heard(going, turn, CopyBroke(attempt, str(error)))
@@ -327,8 +349,7 @@ class Source:
         """In a thread, so that the event loop is free for heartbeats; it begins at once, since a
         guest may wait for it.
         """
-        loop = asyncio.get_running_loop()
-        return loop.run_in_executor(None, send_pass, asked, dirty, sender, stop)
+        return ahead(send_pass, asked, dirty, sender, stop)
 
     # ---- the end
 

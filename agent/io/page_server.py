@@ -18,7 +18,7 @@ import numpy as np
 from agent import pulls
 from agent.io.listing import LastLook
 from agent.io.memory import VmMemory
-from agent.io.pages import gather, zeros_of
+from agent.io.pages import gather, room_for, zeros_of
 from agent.pacing import TokenBucket, batch_pages
 from agent.pull_order import PullOrder
 from agent.runs import NO_PAGES, Pages, batches
@@ -61,7 +61,7 @@ class PageServer:
         self._is_unwanted = is_unwanted
         self._bucket = TokenBucket(0, time.monotonic())
         self._order = PullOrder(memory.pages, PUSH_PAGES)
-        self._room: pulls.Content = np.empty((pulls.PAGES_MAX, PAGE_BYTES // 8), np.uint64)
+        self._room = room_for(pulls.PAGES_MAX)
         self._began_s: float | None = None
         self._sent = self._zero = self._wire_bytes = 0
         self._cpu_s = 0.0

@@ -58,6 +58,11 @@ def checksum_in(array: NDArray[np.uint64], runs: Runs) -> int:
     return hashed.intdigest() or 1
 
 
+def room_for(pages: int) -> Content:
+    """Memory that the kernel has handed out already: a paused guest may wait for its first use."""
+    return np.ones((pages, PAGE_BYTES // 8), np.uint64)
+
+
 def gather(array: NDArray[np.uint64], numbers: Pages, room: Content) -> Content:
     """Copy these pages, which lie inside the VM, into the beginning of `room`."""
     content = room[: len(numbers)]

@@ -19,6 +19,7 @@ from agent.events import Event
 from agent.io import faults
 from agent.io.faults import Faults
 from agent.io.log import Log
+from agent.io.pages import room_for
 from agent.io.pull_wire import receive_into, tuned
 from agent.io.vm_here import Vm
 from agent.pull_words import LateLanded, MissingCounted, PullBroke, PullDone, PullJoined
@@ -149,7 +150,11 @@ class Pulling:
         joined = PullJoined(self._attempt)
         broken = PullBroke(self._attempt, "it had not connected.", left_pages=self._left)
         self._loop.call_soon(self._feed, broken if self._sock is None else joined)
-        self._run(self._go_on)
+        self._ask_when_known()
+
+    def _ask_when_known(self) -> None:
+        if self._has_begun and self._has_late:
+            self._run(self._go_on)
 
     def _begin_asking(self) -> None:
         """Long before the guest can come to a missing page: its first wait is no longer for it."""
@@ -207,7 +212,7 @@ class Pulling:
             self._go_on()
             header = memoryview(bytearray(pulls.HEADER_BYTES))
             named = memoryview(bytearray(pulls.PAGES_MAX * pulls.NUMBER_BYTES))
-            staging = np.empty((pulls.PAGES_MAX, PAGE_BYTES // 8), np.uint64)
+            staging = room_for(pulls.PAGES_MAX)
             while not self._is_complete:
                 self._receive_batch(sock, header, named, staging)
         except (OSError, ClusterError) as error:
@@ -257,7 +262,6 @@ class Pulling:
             else:
                 self._has_late = True
                 self._tell(LateLanded(self._attempt, self._left))
-                self._ask_for_all()
 
     def _bring(self, numbers: Pages, content: pulls.Content) -> None:
         if self._faults is None:
@@ -296,6 +300,8 @@ class Pulling:
                 awaited=len(self._waits_s),
             )
         self._feed(event)
+        if isinstance(event, LateLanded):  # afterwards: the guest waits for that word
+            self._ask_when_known()
 
     # ---- the end
 

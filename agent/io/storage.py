@@ -156,10 +156,7 @@ class Storage:
     # ---- the configuration of this node's own
 
     def register(self, vm: VmName, epoch: Epoch, spec: VmSpec) -> None:
-        """The VM is here under `epoch`; raises OSError, and then it is not registered.
-
-        Not in a thread: a paused guest would wait longer for that than for the file.
-        """
+        """The VM is here under `epoch`; raises OSError, and then it is not registered."""
         self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         fresh = self._path(vm).with_suffix(".new")
         fd = os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)

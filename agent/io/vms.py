@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import os
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from typing import Any, TypeVar
 
@@ -36,6 +37,11 @@ from protocol.names import Epoch, Hold, VmName, VmSpec
 from protocol.workload import DISK_WORKLOADS, disk_bytes
 
 T = TypeVar("T")
+
+LINGER_S = 0.005
+"""So long a held worker outlives the switch of a post-copy. To take down its page table keeps a
+processor busy, which on one machine the target wants at that moment.
+"""
 
 
 class Vms:
@@ -218,6 +224,8 @@ class Vms:
     def _forget(self, name: VmName, vm: Vm) -> None:
         if self._vms.get(name) is vm:
             del self._vms[name]
+            with contextlib.suppress(OSError):  # what is left is replaced when it comes again
+                self._storage.unregister(name)
 
     def _died(self, name: VmName, vm: Vm, reason: str) -> None:
         """A worker ended by itself. While the VM is being made, `make` hears of it."""
@@ -288,6 +296,8 @@ class Vms:
             if Hold.ATTEMPT not in holds:
                 vm.disk.shut(False)
         vm.worker.set_holds(holds, epoch)
+        if not holds and Hold.ATTEMPT in was:
+            os.sched_yield()  # a worker that was woken on this processor need not wait for us
         asked_anew = bool(holds & ~was & (Hold.ATTEMPT | Hold.OPERATOR))
         if bool(was) == bool(holds) and not asked_anew:
             return
@@ -315,7 +325,8 @@ class Vms:
             else:
                 await worker.resumed()
                 vm.look_from_now(worker.bytes_written)
-                self._feed(GuestResumed(name, boottime() - ordered_s))
+                ago_s = boottime() - worker.changed_ns / 1e9 if worker.has_guest else 0.0
+                self._feed(GuestResumed(name, ago_s))
         except WorkerDied:
             return  # the core hears VmFailed
 
@@ -328,7 +339,8 @@ class Vms:
             vm.watching.cancel()
         worker = vm.worker
         if worker is not None and vm.look is not None:
-            vm.look.add_done_callback(lambda _: worker.destroy())
+            later = asyncio.get_running_loop().call_later
+            vm.look.add_done_callback(lambda _: later(LINGER_S, worker.destroy))
         elif worker is not None:
             worker.destroy()
         if vm.disk is not None:

@@ -29,6 +29,7 @@ class Road:
 
 PLAIN = Road()
 UNVERIFIED = Road(verify=Verify.OFF)
+SAMPLED = Road(verify=Verify.SAMPLED)
 PULLED = Road(POST_COPY)
 BROKEN = Road(at=Step.FIRST_ROUND, first="network: reset")
 REFUSED = Road(at=Step.RESERVE, first="target: storage fails, 9 s")
@@ -51,7 +52,8 @@ ROADS: dict[str, dict[str, Road]] = {
     "target": {
         **dict.fromkeys(("Reserving", "Listening", "Receiving", "Digesting", "Received"), PLAIN),
         **dict.fromkeys(("Opening", "Prepared", "Resuming"), PLAIN),
-        **dict.fromkeys(("Gathering", "Preparing"), UNVERIFIED),
+        "Gathering": SAMPLED,
+        "Preparing": UNVERIFIED,
         "Pulling": PULLED,
         "AwaitingSource": BROKEN,
         "GivenUp": REFUSED,

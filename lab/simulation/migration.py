@@ -14,7 +14,7 @@ from agent import actions, events
 from agent.resume_words import AwaitSource, CopyBroke, Reconnect, Reconnected, SourceReturned
 from lab.simulation.guest import SimWorker
 from lab.simulation.net import End, Link
-from protocol.messages import MigrationMessage, RoundEnded, RoundRecord
+from protocol.messages import MigrationMessage, RoundRecord
 from protocol.names import PAGE_BYTES, AttemptId, NetworkName, Verify
 
 if TYPE_CHECKING:
@@ -32,7 +32,9 @@ PIECES = 4
 
 @dataclass(frozen=True, slots=True)
 class Piece:
-    """Some pages of a round, with what was on them when they were copied."""
+    """Some pages of a round, with what was on them when they were copied. One without any ends
+    the round, as the batch END does.
+    """
 
     round: int
     pages: tuple[tuple[int, int], ...]
@@ -93,9 +95,9 @@ class Streams:
         if self._talk is not None:
             self._talk[0].send(self._talk[1], self.agent.cluster.wire(message))
 
-    def send(self, piece: Piece) -> None:
+    def send(self, piece: Piece, takes_s: float = 0.0) -> None:
         if self._data is not None:
-            self._data[0].send(self._data[1], piece)
+            self._data[0].send(self._data[1], piece, takes_s)
 
     def heard(self, message: MigrationMessage) -> None:
         if self.is_open:
@@ -232,6 +234,9 @@ class SourceStreams(Streams):
             takes_s = len(piece) / min(self._pages_per_s, self.agent.cluster.wire_now())
             self.agent.later(takes_s, self._go_on, number, todo, done + len(piece), began, verify)
             return
+        # A sample is hashed sooner than pages land, so the device state overtakes them.
+        slowest_s = self.agent.cluster.net.weather.delay_s[1]
+        self.send(Piece(number, ()), slowest_s if verify is Verify.SAMPLED else 0.0)
         self.worker.advance()
         record = RoundRecord(
             number,
@@ -252,10 +257,9 @@ class SourceStreams(Streams):
 
 @dataclass(slots=True)
 class Arrived:
-    """How much of a round is here, and how much there is."""
+    """How much of a round is here."""
 
     pages: int = 0
-    told: int | None = None
     pieces: int = 0
 
 
@@ -339,25 +343,15 @@ class TargetStreams(Streams):
     def landed(self, piece: Piece) -> None:
         if not self.is_open:
             return
+        arrived = self.expected.rounds.setdefault(piece.round, Arrived())
+        if not piece.pages:
+            self.agent.feed(events.RoundLanded(self.attempt, piece.round, arrived.pages))
+            return
         for index, content in piece.pages:
             self.worker.pages[index] = content
         self.worker.is_cold = False
-        arrived = self.expected.rounds.setdefault(piece.round, Arrived())
         arrived.pages += len(piece.pages)
         arrived.pieces += 1
-        self._tell_if_all(piece.round, arrived)
-
-    def heard(self, message: MigrationMessage) -> None:
-        if isinstance(message, RoundEnded):
-            arrived = self.expected.rounds.setdefault(message.round, Arrived())
-            arrived.told = message.pages
-            self._tell_if_all(message.round, arrived)
-        else:
-            super().heard(message)
-
-    def _tell_if_all(self, number: int, arrived: Arrived) -> None:
-        if arrived.pages == arrived.told and self.is_open:
-            self.agent.feed(events.RoundLanded(self.attempt, number, arrived.pages))
 
 
 def resuming(agent: "SimAgent") -> dict[type[Any], Callable[[Any], None]]:

@@ -209,7 +209,7 @@ class SimVms:
         order, after_s = vm.words.popleft()
         was = worker.holds
         if was and not order.holds:
-            worker.on_begin = functools.partial(self._resumed, worker, self._world.now)
+            worker.on_begin = functools.partial(self._resumed, worker)
         elif order.holds:
             worker.on_begin = None
         worker.obey(order.epoch, order.holds)
@@ -218,8 +218,8 @@ class SimVms:
             unanswered = 0 if vm.ledger is None else vm.ledger.unanswered
             self._agent.feed(events.GuestPaused(worker.vm, worker.steps, after_s, unanswered))
 
-    def _resumed(self, worker: SimWorker, since: float) -> None:
-        self._agent.feed(events.GuestResumed(worker.vm, self._world.now - since))
+    def _resumed(self, worker: SimWorker) -> None:
+        self._agent.feed(events.GuestResumed(worker.vm))
 
     def set_throttle(self, action: actions.SetThrottle) -> None:
         """Of what goes nobody asks any more."""

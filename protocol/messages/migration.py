@@ -70,7 +70,7 @@ class RoundReceived:
 @dataclass(frozen=True, slots=True)
 class DeviceState:
     """S9: what of the VM is not in its pages, and what its memory must be now (`digest`, empty
-    if not verified).
+    if not verified). `with_storage`: it asks for S10, too, and `StorageOpened` answers both.
     """
 
     attempt: AttemptId
@@ -79,6 +79,7 @@ class DeviceState:
     round: int
     steps: int
     digest: bytes
+    with_storage: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -152,9 +152,7 @@ STATES: list[State] = [
     OpeningStorage(SHARED),
     Consenting(PULLED),
     SendingLast(AT_ONCE),
-    SendingLast(AT_ONCE, received=True),
-    SendingLast(AT_ONCE, received=True, opened=True),
-    AwaitingState(AT_ONCE),
+    SendingLast(AT_ONCE, opened=True),
     OpeningStorage(AT_ONCE),
     Deciding(PULLED),
     Deciding(PULLED, served=MUCH),
@@ -279,17 +277,16 @@ def test_every_state_has_a_step_by_its_name() -> None:
     assert all(isinstance(step_of(state), Step) for state in STATES)
 
 
-ALL = (PeerSaid(A, StateReceived(A, b"", 0.0)), PeerSaid(A, StorageOpened(A)))
+ALL = (PeerSaid(A, StorageOpened(A)),)
 SENT = LastPagesSent(A, LAST, b"", 0.0)
 
 
 def test_what_is_not_compared_and_has_no_files_is_asked_for_when_the_guest_stands() -> None:
     paused = here(holds=Hold.ATTEMPT)
     _, actions = step(Pausing(SWITCH), GuestPaused(VM, 77, 0.002), BLIND, paused, 1.002)
-    assert actions[:3] == (
+    assert actions[:-1] == (
         SendLastPages(A, 1, Verify.OFF),
-        SayToPeer(A, DeviceState(A, VM, E, 1, 77, b"")),
-        SayToPeer(A, OpenStorage(A, E)),
+        SayToPeer(A, DeviceState(A, VM, E, 1, 77, b"", with_storage=True)),
     )
 
     with_files = replace(paused, has_files=True)
@@ -304,7 +301,7 @@ def test_the_pause_is_counted_from_when_the_guest_was_told() -> None:
     assert {part.name: round(part.seconds, 6) for part in state.switch.parts} == {"pause": 0.002}
 
 
-@pytest.mark.parametrize("sent_after", [0, 1, 2])
+@pytest.mark.parametrize("sent_after", [0, 1])
 def test_it_consents_once_all_is_sent_received_and_opened_in_whatever_order(
     sent_after: int,
 ) -> None:

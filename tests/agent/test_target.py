@@ -90,7 +90,7 @@ A, E = AttemptId(3), Epoch(4)
 ORDER = Reserve(CLUSTER, TERM, life("b"), A, VM, E, SPEC, member("a"), "token", Verify.FULL)
 BLIND = replace(ORDER, verify=Verify.OFF)
 DEVICE = DeviceState(A, VM, E, 1, 77, b"d")
-UNCOMPARED = DeviceState(A, VM, E, 1, 77, b"")
+UNCOMPARED = DeviceState(A, VM, E, 1, 77, b"", with_storage=True)
 NAMED, KNOWN = Missing(60), Missing(60, has_late=True)
 PULLS = [
     Pull(60),
@@ -122,7 +122,7 @@ STATES: list[State] = [
     Prepared(),
     Prepared(lost=True),
     Resuming(CAME, Epoch(5), 1.0),
-    Gathering(UNCOMPARED),
+    Gathering(replace(DEVICE, digest=b"")),
     Preparing(UNCOMPARED, are_open=True),
     Preparing(replace(UNCOMPARED, round=2)),
     *(Received(missing) for missing in (NAMED, KNOWN)),
@@ -137,6 +137,7 @@ STATES: list[State] = [
 ]
 SAID: list[MigrationMessage] = [
     DEVICE,
+    UNCOMPARED,
     MissingPages(A, 0, b"\x0f"),
     MissingNamed(A),
     RoundEnded(A, 1, 3),
@@ -281,7 +282,7 @@ def test_a_migration_that_meets_no_trouble() -> None:
     held = here(holds=Hold.ATTEMPT)
     state, actions = step(state, COMMITTED, ORDER, held, 1.0)
     assert actions == (SetHolds(VM, Epoch(5), Hold.NONE),)
-    state, actions = step(state, GuestResumed(VM, 0.002), ORDER, here(), 1.002)
+    state, actions = step(state, GuestResumed(VM), ORDER, here(), 1.002)
     announce, close, last = actions
     assert announce == Announce(VM, Epoch(5))
     assert close == CloseAttempt(A)
@@ -304,20 +305,30 @@ def test_pages_and_state_may_come_in_any_order(late: bool) -> None:
 
 
 OPENS = deeds.OpenStorage(A, VM, Epoch(E + 1))
-LANDED, READY = SayToPeer(A, StateReceived(A, b"", 0.0)), SayToPeer(A, StorageOpened(A))
+READY = SayToPeer(A, StorageOpened(A))
 
 
 def test_the_disks_are_opened_while_the_last_pages_come_and_both_are_told_together() -> None:
-    state, _ = step(Receiving(0), PeerSaid(A, UNCOMPARED), BLIND, here(), 1.0)
-    state, actions = step(state, PeerSaid(A, OpenStorage(A, E)), BLIND, here(), 1.0)
+    state, actions = step(Receiving(0), PeerSaid(A, UNCOMPARED), BLIND, here(), 1.0)
     assert actions == (OPENS,)
 
     opened, actions = step(state, StorageDone(A), BLIND, here(), 1.0)
     assert actions == ()
     assert not isinstance(opened, Prepared)
-    assert step(opened, RoundLanded(A, 1, 3), BLIND, here(), 1.0) == (Prepared(), (LANDED, READY))
+    assert step(opened, RoundLanded(A, 1, 3), BLIND, here(), 1.0) == (Prepared(), (READY,))
 
-    assert step(state, RoundLanded(A, 1, 3), BLIND, here(), 1.0) == (Opening(), (LANDED,))
+    assert step(state, RoundLanded(A, 1, 3), BLIND, here(), 1.0) == (Opening(), ())
+
+
+def test_last_pages_that_overtake_their_state_leave_only_the_disks_to_be_opened() -> None:
+    assert step(Receiving(1), PeerSaid(A, UNCOMPARED), BLIND, here(), 1.0) == (Opening(), (OPENS,))
+
+
+def test_a_blackout_ends_when_the_guest_runs_however_late_that_is_heard() -> None:
+    state, _ = step(Resuming(CAME, Epoch(5), 1.0), GuestResumed(VM, 0.75), ORDER, here(), 2.0)
+
+    assert isinstance(state, Done)
+    assert [(part.name, part.seconds) for part in state.ended.parts] == [("resume", 0.25)]
 
 
 def test_disks_that_fail_beside_the_last_pages_end_the_attempt_and_are_closed() -> None:
@@ -333,6 +344,8 @@ def test_disks_are_not_opened_before_a_memory_that_is_to_be_compared() -> None:
     state, _ = step(Gathering(DEVICE), PeerSaid(A, OpenStorage(A, E)), ORDER, here(), 1.0)
 
     assert isinstance(state, GivenUp)
+    both = replace(DEVICE, with_storage=True)
+    assert step(Receiving(0), PeerSaid(A, both), ORDER, here(), 1.0) == (Gathering(both), ())
 
 
 def test_what_the_source_did_not_digest_is_not_digested_here() -> None:

@@ -85,7 +85,7 @@ def test_a_post_copy_that_meets_no_trouble() -> None:
         "where it comes to a missing page it waits"
     )
     state, _ = step(state, PullJoined(A), ORDER, here(), 1.0)
-    state, actions = step(state, GuestResumed(VM, 0.002), ORDER, here(), 1.002)
+    state, actions = step(state, GuestResumed(VM), ORDER, here(), 1.002)
     assert isinstance(state, Pulling)
     assert actions == (Announce(VM, Epoch(5)),), "the attempt goes on: nothing is ended yet"
     state, actions = step(state, PullDone(A), ORDER, here(), 2.0)
@@ -104,7 +104,7 @@ def test_a_guest_does_not_go_on_before_it_is_known_which_of_its_pages_are_old() 
 
     state, actions = step(state, LateLanded(A, 63), ORDER, held, 1.25)
     assert actions == (SetHolds(VM, Epoch(5), Hold.NONE),)
-    state, actions = step(state, GuestResumed(VM, 0.002), ORDER, here(), 1.5)
+    state, actions = step(state, GuestResumed(VM), ORDER, here(), 1.5)
 
     assert isinstance(state, Pulling)
     assert state.pull.left_pages == 63
@@ -145,7 +145,7 @@ def test_pages_that_all_came_before_the_first_step_need_no_more_waiting() -> Non
     state, actions = step(state, PullDone(A), ORDER, here(), 1.5)
     assert actions == ()
 
-    state, actions = step(state, GuestResumed(VM, 0.002), ORDER, here(), 2.0)
+    state, actions = step(state, GuestResumed(VM), ORDER, here(), 2.0)
 
     assert isinstance(state, Done)
     assert [type(action) for action in actions] == [Announce, CloseAttempt, Tell]

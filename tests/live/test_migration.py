@@ -50,7 +50,7 @@ async def test_a_busy_guest_moves_without_losing_a_byte_and_goes_on_where_it_was
         assert record["verified"] is None
 
 
-async def test_a_target_whose_disks_cannot_be_opened_costs_the_attempt_and_no_step(
+async def test_a_target_that_cannot_keep_the_configuration_costs_the_attempt_and_no_page(
     tmp_path: Path, story: list[Path]
 ) -> None:
     async with live_cluster(3, tmp_path, story) as cluster:
@@ -60,7 +60,8 @@ async def test_a_target_whose_disks_cannot_be_opened_costs_the_attempt_and_no_st
         record = await cluster.ended(await cluster.migrate("sql01", "node2"))
 
         assert record["outcome"] == "failed"
-        assert "disks of sql01 could not be opened" in record["reason"]
+        assert "configuration of sql01 cannot be written" in record["reason"]
+        assert record["wire_bytes"] == 0
         after = await cluster.online("sql01", before["steps"])
         assert after["node"] == "node1"
         assert running_on(cluster.lab, "sql01") == ["node1"]

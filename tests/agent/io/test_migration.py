@@ -3,6 +3,8 @@ when the connection is lost.
 """
 
 import asyncio
+import os
+import signal
 import socket
 from collections.abc import Callable
 from contextlib import closing
@@ -35,7 +37,7 @@ from agent.io import greeting
 from agent.resume_words import CopyBroke
 from protocol.codec import LENGTH, decode, encode_frame
 from protocol.messages import Abandoned, Greeted, Greeting, RoundEnded
-from protocol.names import AttemptId, Epoch, Hold, Verify, VmName, Workload
+from protocol.names import AttemptId, Epoch, Hold, Verify, VmName, VolumeName, Workload
 from tests.agent.io.machine import (
     CLUSTER,
     HERE,
@@ -336,6 +338,23 @@ async def test_a_reservation_that_is_not_wanted_any_more_is_given_back(tmp_path:
         assert not any(isinstance(event, ReserveDone) for event in there.events)
 
 
+async def test_a_configuration_is_there_before_any_page_and_goes_with_a_worker_that_dies(
+    tmp_path: Path,
+) -> None:
+    async with machines(tmp_path) as (here, there):
+        await with_guest(here)
+        await connected(here, there)
+        configuration, worker = tmp_path / "b" / "vms" / f"{VM}.json", there.vms[VM].worker
+        assert configuration.exists()
+        assert worker is not None
+        assert worker.pid is not None
+
+        os.kill(worker.pid, signal.SIGKILL)
+        await there.heard(VmFailed)
+
+        assert not configuration.exists()
+
+
 async def test_storage_that_cannot_be_opened_is_reported_with_its_reason(tmp_path: Path) -> None:
     async with machines(tmp_path) as (here, there):
         await with_guest(here)
@@ -343,11 +362,9 @@ async def test_storage_that_cannot_be_opened_is_reported_with_its_reason(tmp_pat
         there.target.open_storage(OpenStorage(A, VM, E))
         await there.heard(StorageDone)
 
-        there.storage.unregister(VM)
-        (tmp_path / "b" / "vms").rmdir()
-        (tmp_path / "b" / "vms").write_text("not a folder")
+        there.vms[VM].spec = replace(there.vms[VM].spec, home=VolumeName("Volume1"))
         there.target.open_storage(OpenStorage(A, VM, E))
 
-        assert VM in (await there.heard(StorageFailed)).reason
+        assert f"{VM} needs volume Volume1" in (await there.heard(StorageFailed)).reason
         there.target.close_storage(VM)
         await works(here)
