@@ -233,13 +233,14 @@ class SayToPeer:
 @dataclass(frozen=True, slots=True)
 class Reserve:
     """S3 on the target: populate memory, start a worker with the attempt's hold, expect the
-    source with `token`.
+    source with `token`. Its configuration is written under `next_epoch`, which a commit gives.
     """
 
     cluster: ClusterId
     attempt: AttemptId
     vm: VmName
     epoch: Epoch
+    next_epoch: Epoch
     spec: VmSpec
     source_incarnation: Incarnation
     target_incarnation: Incarnation

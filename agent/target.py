@@ -110,6 +110,7 @@ def begin(order: Reserve, here: Here) -> Next:
         order.attempt,
         order.vm,
         order.epoch,
+        Epoch(order.epoch + 1),
         order.spec,
         order.source.incarnation,
         here.incarnation,

@@ -1,7 +1,6 @@
 """The target's hands: reserve, listen for the source, receive pages, open the VM's disks."""
 
 import asyncio
-import contextlib
 import socket
 from collections.abc import Callable, Mapping
 from functools import partial
@@ -49,7 +48,7 @@ from agent.resume_words import CopyBroke, SourceReturned
 from protocol.codec import LENGTH
 from protocol.errors import ClusterError, PeerUnreachable, Refused
 from protocol.messages import Abandoned, Greeting, MigrationMessage, PullGreeting
-from protocol.names import AttemptId, Epoch, Hold, NetworkName, VmName
+from protocol.names import AttemptId, Hold, NetworkName, VmName
 
 GREETED_WITHIN_S = 5.0
 ACCEPT_AGAIN_S = 0.1
@@ -285,9 +284,9 @@ class Target:
         self._feed(ReserveDone(order.attempt))
 
     def _register(self, order: Reserve) -> None:
-        """Now, so that no paused guest waits for the file; under the epoch that a commit gives."""
+        """Now, so that no paused guest waits for the file."""
         try:
-            self._storage.register(order.vm, Epoch(order.epoch + 1), order.spec)
+            self._storage.register(order.vm, order.next_epoch, order.spec)
         except OSError as error:
             raise Refused(f"The configuration of {order.vm} cannot be written: {error}") from error
 
@@ -334,8 +333,7 @@ class Target:
             self._feed(StorageDone(order.attempt))
 
     def close_storage(self, vm: VmName) -> None:
-        with contextlib.suppress(OSError):  # what is left there is replaced when it comes again
-            self._storage.unregister(vm)
+        self._storage.unregister(vm)
 
     # ---- the end
 

@@ -7,6 +7,7 @@ the configurations of the VMs that it has open, which the group's "Virtual Machi
 resource stands for, in its own state folder.
 """
 
+import contextlib
 import os
 from collections.abc import Coroutine
 from dataclasses import dataclass
@@ -168,7 +169,8 @@ class Storage:
 
     def unregister(self, vm: VmName) -> None:
         """The VM is not this node's any more; that it never was is no error."""
-        self._path(vm).unlink(missing_ok=True)
+        with contextlib.suppress(OSError):  # what is left is replaced when it comes again
+            self._path(vm).unlink()
 
     def _path(self, vm: VmName) -> Path:
         return self._folder / f"{vm}.json"

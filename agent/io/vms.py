@@ -224,8 +224,7 @@ class Vms:
     def _forget(self, name: VmName, vm: Vm) -> None:
         if self._vms.get(name) is vm:
             del self._vms[name]
-            with contextlib.suppress(OSError):  # what is left is replaced when it comes again
-                self._storage.unregister(name)
+            self._storage.unregister(name)
 
     def _died(self, name: VmName, vm: Vm, reason: str) -> None:
         """A worker ended by itself. While the VM is being made, `make` hears of it."""

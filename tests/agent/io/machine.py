@@ -162,7 +162,7 @@ async def with_guest(machine: Machine, spec: VmSpec = WAVE, vm: VmName = VM) -> 
 
 
 def reserve_order(spec: VmSpec = WAVE, attempt: AttemptId = A, epoch: Epoch = E) -> Reserve:
-    return Reserve(CLUSTER, attempt, VM, epoch, spec, HERE, THERE, TOKEN)
+    return Reserve(CLUSTER, attempt, VM, epoch, Epoch(epoch + 1), spec, HERE, THERE, TOKEN)
 
 
 def connect_order(there: Machine, attempt: AttemptId = A, epoch: Epoch = E) -> Connect:
