@@ -14,6 +14,7 @@ from agent.config import AgentConfig
 from agent.core import AgentCore
 from agent.disk_words import DiskAction
 from agent.events import BeatReceived, Event, Tick
+from agent.io import heap
 from agent.io.beats import Beats
 from agent.io.certificate import Credentials
 from agent.io.clock import boottime
@@ -368,6 +369,7 @@ class Driver:
             self._closing[vm] = left
         else:
             self._closing.pop(vm, None)
+            heap.trim()
 
     async def _destroy(self, vm: VmName, moved: bool, closing: list[asyncio.Task[None]]) -> None:
         await asyncio.gather(*closing, return_exceptions=True)

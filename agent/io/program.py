@@ -13,6 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 import uvloop
 
 from agent.config import AgentConfig
+from agent.io import heap
 from agent.io.certificate import Credentials
 from agent.io.clock import follow
 from agent.io.driver import Driver
@@ -36,6 +37,7 @@ wait for another's would keep a guest standing.
 
 def run(chosen: argparse.Namespace, source: type[Source] | None = None) -> None:
     """Be a node until SIGTERM. `ClusterError` or `ValueError` says why it could not be."""
+    heap.share_among_threads()
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))  # each VM takes a few descriptors
     if chosen.clock is not None:

@@ -31,6 +31,7 @@ Found = TypeVar("Found")
 
 PROBE_GROUPS = 64
 GROUP_PAGES = 8
+PROBE_PARTS = 8
 
 
 class Sampler:
@@ -139,13 +140,15 @@ def probe(memory: VmMemory, travel: Travel) -> tuple[float, float, float]:
     others, and how many bytes a second one thread compresses.
     """
     starts = np.unique(np.linspace(0, max(0, memory.pages - GROUP_PAGES), PROBE_GROUPS).astype(int))
-    groups = [np.array(memory.array[start : start + GROUP_PAGES]) for start in starts]
-    pages = np.concatenate(groups)
-    full = pages[pages.any(axis=1)]
+    pages = np.concatenate([np.arange(at, min(at + GROUP_PAGES, memory.pages)) for at in starts])
+    # Never all of them at once: the first pass takes its buffers at the same moment.
+    parts = np.array_split(pages, PROBE_PARTS)
+    full = np.concatenate([part[memory.array[part].any(axis=1)] for part in parts])
     zero_share = 1 - len(full) / len(pages)
     if travel.compress is Compress.OFF or not len(full):
         return zero_share, 1.0, 0.0
     packer, began_s = zstandard.ZstdCompressor(level=travel.level), boottime()
-    packed = sum(len(packer.compress(part.tobytes())) for part in np.array_split(full, 8))
+    parts = np.array_split(full, PROBE_PARTS)
+    packed = sum(len(packer.compress(memory.array[part].tobytes())) for part in parts)
     raw = len(full) * PAGE_BYTES
     return zero_share, min(1.0, packed / raw), raw / max(boottime() - began_s, 1e-6)
