@@ -33,6 +33,8 @@ class Found:
     case: Case
     runs: list[Measured] = field(default_factory=list)
     missing: str = ""
+    failures: list[str] = field(default_factory=list)
+    """Why each try failed that did."""
 
     def spread(self, figure: Callable[[Measured], float | None]) -> Spread | None:
         """None if not every run has that figure."""
@@ -156,6 +158,7 @@ async def _measure(
                 found.runs.append(await yardstick.migrated(found.case))
             return
         except NotAvailable as error:
+            found.failures.append(str(error))
             if not found.runs or found.missing:
                 found.missing = str(error)
                 return
@@ -192,6 +195,7 @@ def _case_data(found: Found, first: Found) -> dict[str, Any]:
         "policy": found.case.policy if found.case.qemu is None else None,
         "travel": dict(found.case.travel),
         "missing": found.missing or None,
+        "failures": found.failures,
         "total_to_first": None if beside is None else beside.as_data(),
         "runs": [_run_data(run) for run in found.runs],
     }

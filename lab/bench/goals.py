@@ -93,6 +93,8 @@ class Row:
         }
 
 
+OVER_VM = Goal("memory of an agent over its VM's", 64.0, "MiB", worst=True)
+
 TOTAL = Comparison(
     "total",
     "an idle guest beside QEMU; zero pages are looked for in all of them",
@@ -137,7 +139,6 @@ PACKED_RANDOM = Comparison(
     "random",
     "random memory over 1 Gbit/s, packed and not",
     (Case("off", travel=WIRED), Case("auto", travel={**WIRED, "compress": "auto"})),
-    wired=True,
 )
 DELTAS = Comparison(
     "delta",
@@ -148,34 +149,26 @@ DELTAS = Comparison(
         Case("delta, peek", RECORDS, travel={**WIRED, "delta": "64MiB", "marking": "peek"}),
         Case("no delta", RECORDS, travel={**WIRED, "marking": "sent"}),
     ),
-    wired=True,
 )
 FORECASTS = Comparison(
     "forecast",
     "the named loads over 1 Gbit/s, predicted and measured",
     tuple(Case(load.name, load, travel=WIRED, asked_before=True) for load in LOADS),
-    wired=True,
 )
+TIMED = (TOTAL, BLACKOUT, POSTED, FAST_WRITER, PACKED_TEXT, PACKED_RANDOM, DELTAS, FORECASTS)
 VERIFIED = Comparison(
     "verify",
-    "the memory of both sides compared at the switch",
+    "every case once more, with both memories compared at the switch, which takes its time",
     (
-        Case("plain", CALM, "downtime", DOWNTIME, "full"),
-        Case("2 streams", CALM, "downtime", {**DOWNTIME, "streams": 2}, "full"),
-        Case("packed", CALM, "downtime", {**DOWNTIME, "compress": "zstd"}, "full"),
-        Case("deltas", CALM, "downtime", {**DOWNTIME, "delta": "64MiB"}, "full"),
-        Case("post-copy", CALM, "post-copy:rounds=1", {"downtime": "1ms"}, "full"),
+        *(
+            replace(case, name=f"{timed.name}: {case.name}", verify="full", asked_before=False)
+            for timed in TIMED
+            for case in timed.cases
+            if case.qemu is None
+        ),
+        Case("written, 2 streams", CALM, "downtime", {**DOWNTIME, "streams": 2}, "full"),
+        Case("written and packed", CALM, "downtime", {**DOWNTIME, "compress": "zstd"}, "full"),
     ),
-    wired=True,
+    rounds_max=2,
 )
-COMPARISONS = (
-    TOTAL,
-    BLACKOUT,
-    POSTED,
-    FAST_WRITER,
-    PACKED_TEXT,
-    PACKED_RANDOM,
-    DELTAS,
-    FORECASTS,
-    VERIFIED,
-)
+COMPARISONS = (*TIMED, VERIFIED)

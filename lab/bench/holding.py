@@ -2,7 +2,6 @@
 behind them.
 """
 
-import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -10,28 +9,19 @@ from typing import Any
 
 import uvloop
 
-from agent.io.memory import available_bytes
-from lab.bench import client_gaps, comparing, page_path, tracking
+from lab.bench import client_gaps, comparing, growth, page_path, tracking
 from lab.bench.comparing import Compared, compared
-from lab.bench.comparisons import Case
-from lab.bench.figures import Spread, rank
+from lab.bench.figures import Spread
 from lab.bench.goals import COMPARISONS, Goal, Row
 from lab.bench.iperf import iperf_bytes_per_s
-from lab.bench.loads import CALM
-from lab.bench.moving import Ground, Measured
 from lab.bench.report import Section, Table, section_of
-from lab.bench.ticking_agent import Ring
 from lab.bench.verdicts import ROWS_OF, Book
 from lab.errors import LabError
 from lab.evidence import boottime
-from lab.launching import Programs
-from protocol.workload import format_size
+from shell.errors import ShellError
 
 Note = Callable[[str], None]
 HEADS = ("what", "wanted", "measured", "figures", "verdict", "beside it")
-GIB = 1 << 30
-LARGE_TIMES = 8
-KEEP_FREE_BYTES = 4 * GIB
 PATHS = (
     ("pages, 1 stream", 0.9),
     ("checked, 1 stream", 0.75),
@@ -94,14 +84,12 @@ def judged(
 
 
 TRACKED = Goal("steps of an unpaced guest, tracked beside untracked", 0.9, at_least=True)
-LAG = Goal("event loop of both agents during migrations, p99 of a 2 ms ticker", 20.0, "ms")
-LARGE = Goal("goodput of a VM of 8 times the memory beside the small one's", 0.85, at_least=True)
 
 
-def _tried(goal: Goal, measure: Callable[[], Row]) -> list[Row]:
+def _tried(goal: Goal, measure: Callable[[], list[Row]]) -> list[Row]:
     try:
-        return [measure()]
-    except (LabError, OSError) as error:
+        return measure()
+    except (LabError, ShellError, OSError) as error:
         return [Row(goal, missing=str(error))]
 
 
@@ -123,56 +111,18 @@ def path_rows(memory_bytes: int, rounds: int, _folder: Path, note: Note) -> list
     return rows
 
 
-async def _lag(memory_bytes: int, rounds: int, folder: Path, note: Note) -> Row:
-    """Each figure is of the agent that was worse in a migration."""
-    lags = folder / "lags"
-    lags.mkdir(parents=True, exist_ok=True)
-    agent = (sys.executable, "-m", "lab.bench.ticking_agent", str(lags))
-    figures, worst = list[float](), 0.0
-    async with Ground(memory_bytes, folder / "ticking", Programs(agent=agent)) as ground:
-        for number in range(rounds):
-            note(f"event loop, migration {number + 1} of {rounds}")
-            began = boottime()
-            await ground.migrated(Case("ticking", CALM, "downtime", {"downtime": "5ms"}))
-            late = [Ring(path).late_s(began, boottime()) for path in sorted(lags.iterdir())]
-            figures.append(max(rank(of_one, 0.99) for of_one in late if of_one) * 1e3)
-            worst = max(worst, *(max(of_one) for of_one in late if of_one))
-    return Row(LAG, figures, beside=f"the latest tick of all: {worst * 1e3:.1f} ms")
+def _lag_rows(memory_bytes: int, rounds: int, folder: Path, note: Note) -> list[Row]:
+    moved = growth.in_turns(growth.WRITING, memory_bytes, rounds, folder / "writing", note)
+    return _tried(growth.LAG, lambda: growth.lag_rows(*uvloop.run(moved)))
 
 
-async def _large(memory_bytes: int, rounds: int, folder: Path, note: Note) -> Row:
-    """An idle VM of eight times the memory, or of less where the machine has no room for two."""
-    room = (available_bytes() - KEEP_FREE_BYTES) // 2
-    large = min(LARGE_TIMES * memory_bytes, room // memory_bytes * memory_bytes)
-    if large < 2 * memory_bytes:
-        raise LabError(f"There is no room here for two VMs of {format_size(2 * memory_bytes)}.")
-    small = await _goodput(memory_bytes, rounds, folder / "small", note)
-    big = await _goodput(large, max(2, rounds // 3), folder / "large", note)
-    base = Spread.of(small).median
-    beside = f"{format_size(large)}: {Spread.of(big).times(1e-9)} GB/s"
-    return Row(LARGE, [figure / base for figure in big], beside=beside)
-
-
-async def _goodput(memory_bytes: int, rounds: int, folder: Path, note: Note) -> list[float]:
-    async with Ground(memory_bytes, folder) as ground:
-        figures = []
-        for number in range(rounds):
-            note(f"{format_size(memory_bytes)}, migration {number + 1} of {rounds}")
-            run: Measured = await ground.migrated(Case("goodput"))
-            figures.append(run.goodput_bytes_per_s)
-        return figures
-
-
-def _lag_rows(*asked: Any) -> list[Row]:
-    return _tried(LAG, lambda: uvloop.run(_lag(*asked)))
-
-
-def _large_rows(*asked: Any) -> list[Row]:
-    return _tried(LARGE, lambda: uvloop.run(_large(*asked)))
+def _large_rows(memory_bytes: int, rounds: int, folder: Path, note: Note) -> list[Row]:
+    moved = growth.in_turns(growth.IDLE, memory_bytes, rounds, folder / "idle", note)
+    return _tried(growth.GOODPUT, lambda: growth.goodput_rows(*uvloop.run(moved)))
 
 
 def _tracked_rows(_memory_bytes: int, rounds: int, _folder: Path, note: Note) -> list[Row]:
-    return _tried(TRACKED, lambda: Row(TRACKED, tracking.tracked_to_untracked(rounds, note)))
+    return _tried(TRACKED, lambda: [Row(TRACKED, tracking.tracked_to_untracked(rounds, note))])
 
 
 def _client_rows(_memory_bytes: int, rounds: int, folder: Path, note: Note) -> list[Row]:

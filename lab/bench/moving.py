@@ -67,6 +67,11 @@ class Measured:
         return self.total_s + (self.prepare_s or 0.0) + self.clean_s
 
     @property
+    def most_over_mib(self) -> float:
+        """Beside the VM's memory, of the agent that had more."""
+        return max(self.over_bytes.values()) / (1 << 20)
+
+    @property
     def cpu_s_per_gib(self) -> float:
         return self.cpu_s * (1 << 30) / self.memory_bytes
 
@@ -104,16 +109,20 @@ class Field:
             await self.cluster.api.delete(f"/vms/{VM}")
             self.load = None
 
-    async def migrated(self, case: Case) -> Measured:
-        """NotAvailable if the cluster refuses what the case asks for."""
-        if self.load != case.load:
+    async def prepare(self, load: Load) -> None:
+        """A VM with that load, unless it is there."""
+        if self.load != load:
             await self.clear()
-            self.load = case.load
-            workload = case.load.workload(self.memory_bytes)
+            self.load = load
+            workload = load.workload(self.memory_bytes)
             await self.cluster.create(
-                *(VM, str(self.memory_bytes), NODES[0], workload, case.load.fill),
+                *(VM, str(self.memory_bytes), NODES[0], workload, load.fill),
                 within_s=CREATED_WITHIN_S,
             )
+
+    async def migrated(self, case: Case) -> Measured:
+        """NotAvailable if the cluster refuses what the case asks for."""
+        await self.prepare(case.load)
         here = (await self.cluster.vm(VM))["node"]
         there = next(node for node in NODES if node != here)
         if case.asked_before:

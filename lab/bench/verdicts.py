@@ -1,7 +1,7 @@
 """What was measured, as rows of what must hold."""
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from lab.bench.comparing import Compared, Found
 from lab.bench.figures import Spread, ratios
@@ -13,6 +13,7 @@ from lab.bench.goals import (
     FASTEST,
     FORECASTS,
     OURS,
+    OVER_VM,
     PACKED_RANDOM,
     PACKED_TEXT,
     POST,
@@ -110,7 +111,7 @@ def _memory_row(book: Book, side: str) -> Row:
     def over(ours: Runs) -> list[float]:
         return [run.over_bytes[side] / (1 << 20) for run in ours]
 
-    goal = Goal(f"memory of the {side}'s agent over its VM's", 64.0, "MiB", worst=True)
+    goal = replace(OVER_VM, name=f"memory of the {side}'s agent over its VM's")
     row = book.row(goal, [OURS], over)
     if not row.figures:
         return row
@@ -259,12 +260,24 @@ def _error(run: Measured, key: str, measured: float, from_s: float) -> float | N
 
 
 def verify_rows(book: Book) -> list[Row]:
-    missing = [
-        f"{found.case.name}: {found.missing}" for found in book.result.found if found.missing
-    ]
-    told = [float(run.verified is True) for found in book.result.found for run in found.runs]
+    """Memories that differ end their migration, so one that failed counts against it, also if it
+    went well when it was tried again.
+    """
+    cases = book.result.found
+    failed = [f"{found.case.name}: {why}" for found in cases for why in found.failures]
+    told = [float(run.verified is True) for found in cases for run in found.runs]
+    told += [0.0] * len(failed)
     goal = Goal("both memories alike at the switch", 1.0, "of all", at_least=True, worst=True)
-    return [Row(goal, told, "it was not measured", "; ".join(missing))]
+    return [Row(goal, told, "it was not measured", "; ".join(failed)), _memory_of_all(cases)]
+
+
+def _memory_of_all(cases: Sequence[Found]) -> Row:
+    """Of agents that have been through all kinds of migrations; a cache for deltas is asked for."""
+    plain = [found for found in cases if "delta" not in found.case.travel]
+    over = [(run.most_over_mib, found.case.name) for found in plain for run in found.runs]
+    goal = replace(OVER_VM, name=f"{OVER_VM.name}, all cases without deltas")
+    most = f"the most in {max(over)[1]}" if over else ""
+    return Row(goal, [mib for mib, _ in over], "it was not measured", most)
 
 
 ROWS_OF: dict[str, Callable[[Book], list[Row]]] = {

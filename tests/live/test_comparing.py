@@ -2,6 +2,7 @@ from pathlib import Path
 
 import pytest
 
+from lab.bench import growth
 from lab.bench.comparing import Compared, compared
 from lab.bench.comparisons import Case, Comparison
 from lab.bench.loads import CALM
@@ -32,3 +33,15 @@ async def test_a_tiny_comparison_runs_from_end_to_end(tmp_path: Path) -> None:
     assert run.gap_s is not None
     assert "no-such-policy" in missing.missing
     assert not missing.runs
+    assert (plain.failures, missing.failures) == ([], [missing.missing])
+
+
+@pytest.mark.slow
+async def test_two_sizes_take_turns_verified_and_under_a_ticker(tmp_path: Path) -> None:
+    notes: list[str] = []
+
+    small, large = await growth.in_turns(growth.WRITING, 8 << 20, 2, tmp_path, notes.append)
+
+    assert [note.split(",")[0] for note in notes] == ["8MiB", "64MiB", "64MiB", "8MiB"]
+    assert all(run.verified for run in (*small.runs, *large.runs))
+    assert [len(row.figures) for row in growth.lag_rows(small, large)] == [2, 2, 2]

@@ -15,6 +15,7 @@ from lab.bench.goals import (
     PACKED_RANDOM,
     PACKED_TEXT,
     TOTAL,
+    VERIFIED,
     Goal,
     Row,
 )
@@ -139,6 +140,27 @@ def test_a_row_says_how_many_figures_its_median_is_of() -> None:
 def test_every_goal_has_a_name_to_ask_for_it_by() -> None:
     assert set(NAMES) == {comparison.name for comparison in COMPARISONS} | ALONE.keys()
     assert ROWS_OF.keys() == {comparison.name for comparison in COMPARISONS}
+
+
+def test_a_verification_that_failed_counts_though_the_next_try_went_well() -> None:
+    measured = book(VERIFIED)
+    assert rows(measured)["both memories alike at the switch"].is_held
+
+    measured.result.found[0].failures.append("The target's memory differs.")
+
+    row = rows(measured)["both memories alike at the switch"]
+    assert not row.is_held
+    assert "memory differs" in row.beside
+
+
+@pytest.mark.parametrize(("case", "is_held"), [("delta: delta", True), ("text: auto", False)])
+def test_only_a_cache_for_deltas_may_take_more_memory(case: str, is_held: bool) -> None:
+    modest = replace(RUN, over_bytes={"source": 50 << 20})
+    found = [Found(one, [RUN if one.name == case else modest]) for one in VERIFIED.cases]
+
+    _, memory = ROWS_OF[VERIFIED.name](Book(Compared(VERIFIED, 1 << 30, found)))
+
+    assert memory.is_held == is_held
 
 
 def test_deltas_are_judged_by_the_rounds_after_the_first() -> None:
