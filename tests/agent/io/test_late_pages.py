@@ -17,7 +17,6 @@ from agent.io.tracker import DirtyTracker
 from agent.pull_words import (
     LateLanded,
     PullBroke,
-    PullJoined,
     SendLate,
 )
 from agent.runs import Runs, no_runs
@@ -106,15 +105,17 @@ async def test_a_guest_that_runs_is_not_written_over_by_what_was_late(tmp_path: 
     async with machines(tmp_path) as (here, there):
         await copied(here, there)
         await switched(here, there)
+        serving = here.source._attempts[A].serving
+        assert serving is not None
+        await serving.close()  # or it may bring all pages, after which nobody is listened to
         await resumed(here, there)
-        await there.heard(PullJoined)
         before = pages(there)[0].copy()
 
         with socket.create_connection((there.address, there.target.port)) as sock:
             sock.sendall(encode_frame(GREETING))
-            await there.heard(PullJoined)
             sock.sendall(batch(page=0, kind=pulls.Kind.LATE) + batch(flip=0))
-            assert "begins with" in (await there.heard(PullBroke)).reason
+            while "begins with" not in (await there.heard(PullBroke)).reason:
+                pass  # that was the end of the source's own connection
 
         assert pages(there)[0, 0] >= before[0], "its registers go on from where they were"
         assert pages(there)[0, 1] != 7
