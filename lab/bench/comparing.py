@@ -34,7 +34,7 @@ class Found:
     runs: list[Measured] = field(default_factory=list)
     missing: str = ""
     failures: list[str] = field(default_factory=list)
-    """Why each try failed that did."""
+    """A sentence for each try that failed, also where the next went well."""
 
     def spread(self, figure: Callable[[Measured], float | None]) -> Spread | None:
         """None if not every run has that figure."""

@@ -105,9 +105,9 @@ async def test_a_guest_that_runs_is_not_written_over_by_what_was_late(tmp_path: 
     async with machines(tmp_path) as (here, there):
         await copied(here, there)
         await switched(here, there)
-        serving = here.source._attempts[A].serving
-        assert serving is not None
-        await serving.close()  # or it may bring all pages, after which nobody is listened to
+        closing = here.source.close(A)
+        assert closing is not None
+        await closing  # or it may bring all pages, after which nobody is listened to
         await resumed(here, there)
         before = pages(there)[0].copy()
 
