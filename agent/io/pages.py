@@ -8,7 +8,7 @@ import xxhash
 from numpy.typing import NDArray
 
 from agent.batches import PIECE_PAGES, checksum_of
-from agent.encoding import Content
+from agent.encoding import Content, pages_at
 from agent.io.stream import IOVEC, Vectors
 from agent.runs import PageMap, Pages, Runs, batches
 from protocol.names import PAGE_BYTES
@@ -76,7 +76,7 @@ def gather(array: NDArray[np.uint64], numbers: Pages, room: Content) -> Content:
 
 def zeros_of(content: Content) -> PageMap | None:
     """Which of these pages hold only zeros; None if none does, as is usual."""
-    return _zeros(content[:, 0], lambda maybe: content[maybe])
+    return _zeros(content[:, 0], lambda which: pages_at(content, which))
 
 
 def zeros_in(array: NDArray[np.uint64], runs: Runs) -> PageMap | None:
@@ -84,13 +84,16 @@ def zeros_in(array: NDArray[np.uint64], runs: Runs) -> PageMap | None:
     if len(runs) == 1:
         return zeros_of(array[int(runs.starts[0]) : int(runs.ends[0])])
     numbers = runs.numbers()
-    return _zeros(array[numbers, 0], lambda maybe: array[numbers[maybe]])
+    return _zeros(array[numbers, 0], lambda which: pages_at(array, numbers[which]))
 
 
-def _zeros(firsts: NDArray[np.uint64], whole: Callable[[PageMap], Content]) -> PageMap | None:
+def _zeros(firsts: NDArray[np.uint64], whole: Callable[[Pages], Content]) -> PageMap | None:
     """The first word decides for nearly every page in use, so that few pages are read whole."""
     if firsts.all():
         return None
     zero: PageMap = firsts == 0
-    zero[zero] = np.bitwise_or.reduce(whole(zero), axis=1) == 0
+    maybe = np.flatnonzero(zero)
+    for first in range(0, len(maybe), PIECE_PAGES):  # those that lie apart are copied to be read
+        which = maybe[first : first + PIECE_PAGES]
+        zero[which] = np.bitwise_or.reduce(whole(which), axis=1) == 0
     return zero if zero.any() else None

@@ -7,6 +7,7 @@ import queue
 import socket
 import threading
 import time
+import tracemalloc
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 
@@ -120,6 +121,24 @@ def test_a_page_with_a_single_bit_is_not_zero() -> None:
 
     assert zero is not None
     assert zero.tolist() == [True, False, True, False, True, False]
+
+
+@pytest.mark.parametrize("every", [1, 2])
+@pytest.mark.parametrize("used_share", [0, 0.1])
+def test_zero_pages_are_found_without_a_copy_of_their_batch(every: int, used_share: float) -> None:
+    array = np.zeros((4096 * every, 512), np.uint64)
+    array[:, [0, 300]] = np.random.default_rng(1).random((len(array), 2)) < used_share
+    numbers = np.arange(0, len(array), every)
+
+    tracemalloc.start()
+    try:
+        zero = zeros_in(array, runs_from_numbers(numbers))
+        _, most_bytes = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+
+    assert np.array_equal(zero, ~array[numbers].any(axis=1))
+    assert most_bytes < 2 << 20
 
 
 def test_a_batch_whose_pages_nobody_wants_now_costs_nothing() -> None:
