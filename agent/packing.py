@@ -2,11 +2,14 @@
 slower than packing.
 """
 
+import functools
+
 import lz4.block  # type: ignore[import-untyped]
 import numpy as np
 import zstandard
 from numpy.typing import NDArray
 
+from agent.batches import STAGED_BYTES_MAX
 from protocol.errors import BadBatch
 from protocol.names import PAGE_BYTES
 from protocol.travel import ZSTD_LEVELS
@@ -19,14 +22,17 @@ LZ4 = 0
 left.
 """
 
+_HASH_LOG_MAX, _CHAIN_LOG_MAX = 17, 16
+"""The tables of level 3. Those of level 9 take 10 MiB in each thread and save 2 % of a batch."""
+
 _WINDOW_BYTES_MAX = 16 * 1024 * 1024
 
 
 class Packer:
-    """Packs the batches of one stream; one thread at a time."""
+    """Packs batches, for one thread at a time; it has the tables of one level, the last."""
 
     def __init__(self) -> None:
-        self._compressors: dict[int, zstandard.ZstdCompressor] = {}
+        self._compressor = functools.lru_cache(maxsize=1)(_compressor_of)
 
     def pack(self, content: NDArray[np.uint64], level: int) -> bytes | None:
         """All these pages in one piece, or None if it would save next to nothing."""
@@ -38,14 +44,19 @@ class Packer:
             packed = self._compressor(level).compress(raw)
         return packed if len(packed) < content.nbytes * WORTH_IT else None
 
-    def _compressor(self, level: int) -> zstandard.ZstdCompressor:
-        assert level in ZSTD_LEVELS, "a level that nobody has"
-        compressor = self._compressors.get(level)
-        if compressor is None:
-            compressor = self._compressors[level] = zstandard.ZstdCompressor(
-                level=level, write_checksum=False, write_content_size=True
-            )
-        return compressor
+
+def _compressor_of(level: int) -> zstandard.ZstdCompressor:
+    assert level in ZSTD_LEVELS, "a level that nobody has"
+    usual = zstandard.ZstdCompressionParameters.from_level(level, source_size=STAGED_BYTES_MAX)
+    modest = zstandard.ZstdCompressionParameters.from_level(
+        level,
+        source_size=STAGED_BYTES_MAX,
+        hash_log=min(usual.hash_log, _HASH_LOG_MAX),
+        chain_log=min(usual.chain_log, _CHAIN_LOG_MAX),
+        write_checksum=False,
+        write_content_size=True,
+    )
+    return zstandard.ZstdCompressor(compression_params=modest)
 
 
 class Unpacker:

@@ -8,6 +8,7 @@ copied first: a sum of memory that changes would be one of pages that nobody sen
 import collections
 import os
 import time
+from collections.abc import Iterator
 
 import numpy as np
 
@@ -43,7 +44,10 @@ FILE_RUN_PAGES = 16
 
 
 class Lane:
-    """Sends its share of a round over `stream`, and keeps `tally` of it."""
+    """Sends its share of a round over `stream`, and keeps `tally` of it.
+
+    `packed_pages`: how many its encoder is given at once, at most.
+    """
 
     def __init__(
         self,
@@ -53,6 +57,7 @@ class Lane:
         *,
         checked: bool,
         encoder: Encoder | None,
+        packed_pages: int,
     ) -> None:
         self.stream = stream
         self.tally = Tally()
@@ -63,6 +68,7 @@ class Lane:
         self._attempt = attempt
         self._checked = checked
         self._encoder = encoder
+        self._packed_pages = packed_pages
         self._room: Content = np.empty((0, 512), np.uint64)
         self._wire_s = 0.0
         self._share = no_runs()
@@ -93,8 +99,7 @@ class Lane:
             if self._encoder is not None:
                 self._encoder.begin(job.number)
             done_pages = 0
-            most = self._most_pages(job)
-            for batch in split(runs, batch_pages(job.pace.rate_bytes_per_s, PAGE_BYTES, most)):
+            for batch in self._batches_of(job, runs):
                 self._send_batch(job, batch)
                 done_pages += batch.pages
                 self._marks.append((self._batches, done_pages))
@@ -108,6 +113,16 @@ class Lane:
             self._send_header(job, Kind.END, no_runs())
         finally:
             self.tally.cpu_s += time.thread_time() - began_s
+
+    @property
+    def _packs(self) -> bool:
+        return self._encoder is not None and self._encoder.wants
+
+    def _batches_of(self, job: Round, runs: Runs) -> Iterator[Runs]:
+        """Each when its turn has come: whether pages are packed changes within a round."""
+        most = batch_pages(job.pace.rate_bytes_per_s, PAGE_BYTES, self._most_pages(job))
+        for batch in split(runs, most):
+            yield from split(batch, self._packed_pages) if self._packs else [batch]
 
     def _most_pages(self, job: Round) -> int:
         if self._encoder is not None:
@@ -124,16 +139,15 @@ class Lane:
         if len(runs) == 0:
             return
         before_bytes = self.tally.wire_bytes
-        packs = self._encoder is not None and self._encoder.wants
-        if packs:
-            self._send_gathered(job, runs, packs)
+        if self._packs:
+            self._send_gathered(job, runs, packs=True)
         elif not self._checked:
             self._send_straight(job, runs)
         elif _sums_in_place(job) and len(runs) * IN_PLACE_RUN_PAGES <= runs.pages:
             self._send_in_place(job, runs)
         else:
             for part in split(runs, STAGED_PAGES_MAX):
-                self._send_gathered(job, part, packs)
+                self._send_gathered(job, part, packs=False)
         sent_bytes = self.tally.wire_bytes - before_bytes
         job.pace.spend(sent_bytes)
         if self._encoder is not None:

@@ -4,8 +4,8 @@ import collections
 import concurrent.futures
 import contextlib
 import os
-import threading
-from collections.abc import Sequence
+import queue
+from collections.abc import Iterator, Sequence
 
 from agent.encoding import Content
 from agent.packing import Packer
@@ -17,9 +17,12 @@ class Packers:
     """Shared by all streams of one sender: each packs with its own thread, and helpers with it."""
 
     def __init__(self, streams: int) -> None:
-        helpers = min(THREADS_MAX, len(os.sched_getaffinity(0))) - streams
-        self._helpers = max(0, helpers)
-        self._own = threading.local()
+        processors = len(os.sched_getaffinity(0))
+        self._helpers = max(0, min(THREADS_MAX, processors) - streams)
+        # Not one for each thread: a pass goes to whichever is free, and each would keep its tables.
+        self._free: queue.LifoQueue[Packer] = queue.LifoQueue()
+        for _ in range(processors):
+            self._free.put(Packer())
         self._pool: concurrent.futures.ThreadPoolExecutor | None = None
         if self._helpers:
             # They end when the last reference to this pool goes, and start when first needed.
@@ -36,8 +39,7 @@ class Packers:
         left = collections.deque(range(len(pieces)))
 
         def work() -> None:
-            packer = self._packer()
-            with contextlib.suppress(IndexError):
+            with self._packer() as packer, contextlib.suppress(IndexError):
                 while True:
                     place = left.popleft()
                     found[place] = packer.pack(pieces[place], level)
@@ -51,8 +53,10 @@ class Packers:
                 job.result()
         return found
 
-    def _packer(self) -> Packer:
-        packer: Packer | None = getattr(self._own, "packer", None)
-        if packer is None:
-            packer = self._own.packer = Packer()
-        return packer
+    @contextlib.contextmanager
+    def _packer(self) -> Iterator[Packer]:
+        packer = self._free.get()
+        try:
+            yield packer
+        finally:
+            self._free.put(packer)

@@ -13,7 +13,6 @@ from agent import batches
 from agent.batches import (
     DECODED,
     PIECE_PAGES,
-    STAGED_BYTES_MAX,
     STAGED_PAGES_MAX,
     SUMS_BEHIND,
     UNANSWERED_MAX,
@@ -100,7 +99,6 @@ class PageReceiver:
         self._header = memoryview(bytearray(batches.HEADER_BYTES))
         self._runs = memoryview(bytearray(batches.RUNS_MAX * batches.RUN_BYTES))
         self._room: Content = np.empty((0, 512), np.uint64)
-        self._payload = memoryview(b"")
         self._rounds, self._batches = first_round, 0
         self._live: collections.deque[int | None] = collections.deque(maxlen=UNANSWERED_MAX + 1)
         """The newest LIVE batches of the round: what was before one whose pages come again."""
@@ -266,9 +264,7 @@ class PageReceiver:
         """Make the pages from what came; only what has the right checksum gets into the memory."""
         if self._decoder is None:
             raise BadBatch(f"nobody here can read a batch of kind {header.kind.name}")
-        if len(self._payload) == 0:
-            self._payload = memoryview(bytearray(STAGED_BYTES_MAX))
-        payload = self._payload[: header.payload_bytes]
+        payload = np.empty(header.payload_bytes, np.uint8).data
         self._stream.receive_into(payload)
         numbers, room = runs.numbers(), self._staging()
         content = room[: len(numbers)]

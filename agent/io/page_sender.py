@@ -12,6 +12,7 @@ import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from agent.batches import STAGED_PAGES_MAX
 from agent.encoding import Encoder
 from agent.io.encrypted_stream import stream_over
 from agent.io.lane import Lane
@@ -25,6 +26,11 @@ from protocol.names import AttemptId
 
 STRIPE_PAGES = 4096
 """How many neighbouring pages keep to one stream when there are several."""
+
+PACKED_PAGES = 128
+"""How many pages each of several streams packs at once. Either end holds them about three times;
+with half as many, packing takes a third longer.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,6 +80,7 @@ class PageSender:
                 attempt,
                 checked=checked,
                 encoder=encoders[number] if encoders else None,
+                packed_pages=PACKED_PAGES if len(socks) > 1 else STAGED_PAGES_MAX,
             )
             for number, sock in enumerate(socks)
         ]

@@ -10,7 +10,6 @@ from contextlib import suppress
 from typing import TypeVar
 
 import numpy as np
-import zstandard
 
 from agent import sampling
 from agent.actions import SampleWrites
@@ -22,6 +21,7 @@ from agent.io.memory import VmMemory
 from agent.io.tracker import DirtyTracker
 from agent.io.vm_here import Vm, Watch
 from agent.io.vms import Vms
+from agent.packing import Packer
 from agent.runs import no_runs, union
 from protocol.errors import ClusterError
 from protocol.names import PAGE_BYTES
@@ -147,8 +147,9 @@ def probe(memory: VmMemory, travel: Travel) -> tuple[float, float, float]:
     zero_share = 1 - len(full) / len(pages)
     if travel.compress is Compress.OFF or not len(full):
         return zero_share, 1.0, 0.0
-    packer, began_s = zstandard.ZstdCompressor(level=travel.level), boottime()
-    parts = np.array_split(full, PROBE_PARTS)
-    packed = sum(len(packer.compress(memory.array[part].tobytes())) for part in parts)
+    packer, began_s, packed = Packer(), boottime(), 0
+    for part in np.array_split(full, min(PROBE_PARTS, len(full))):
+        frame = packer.pack(memory.array[part], travel.level)
+        packed += len(part) * PAGE_BYTES if frame is None else len(frame)
     raw = len(full) * PAGE_BYTES
-    return zero_share, min(1.0, packed / raw), raw / max(boottime() - began_s, 1e-6)
+    return zero_share, packed / raw, raw / max(boottime() - began_s, 1e-6)
