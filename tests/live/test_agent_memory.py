@@ -1,10 +1,13 @@
-"""A target that cannot hold the VM, and one that keeps images of VMs: no byte too much travels."""
+"""The memory of agents: too little of it, after a lie, while pages are packed, for kept images."""
 
+import contextlib
 import resource
+import sys
 from pathlib import Path
 
-from lab.bench.probe import resident
+from lab.bench.probe import Probe, resident
 from lab.cluster import Cluster, Data, until
+from lab.launching import Programs
 from lab.procfs import Process
 from tests.live.cluster import live_cluster
 
@@ -12,6 +15,17 @@ MIB = 1 << 20
 VM_BYTES = 512 * MIB
 ROOM_BYTES = VM_BYTES // 2
 """What the target's machine has left, of addresses: enough for its threads, too little for a VM."""
+
+LYING = Programs(agent=(sys.executable, "-m", "tests.live.lying_agent"))
+LIES = {
+    "run-length": "2 pages do not take 4096 bytes",
+    "outside": "a run ends at page 2147483649",
+    "checksum": "their checksum is another",
+    "bomb": "a frame of 134217728 bytes for 2 pages",
+    "round": "a batch of round 1 in round 0",
+    "out-of-turn": "said OpenStorage out of turn",
+    "token": "does not know the attempt's token",
+}
 
 
 def short_of_memory(process: Process) -> None:
@@ -23,13 +37,26 @@ def short_of_memory(process: Process) -> None:
 
 
 def memfds(process: Process) -> list[str]:
-    links = [str(fd.readlink()) for fd in Path(f"/proc/{process.pid}/fd").iterdir()]
+    links = []
+    for fd in Path(f"/proc/{process.pid}/fd").iterdir():
+        with contextlib.suppress(FileNotFoundError):  # closed since it was listed
+            links.append(str(fd.readlink()))
     return [link for link in links if "memfd:vm-" in link]
 
 
 async def ended(cluster: Cluster, vm: str, to: str, **fields: object) -> Data:
     begun = await cluster.api.post(f"/vms/{vm}/migrate", {"to": to, **fields})
     return await cluster.ended(begun["attempt"])
+
+
+async def goes_on(cluster: Cluster, name: str, node: str) -> None:
+    vm = await cluster.online(name)
+    assert vm["node"] == node
+
+    async def has_stepped() -> bool | None:
+        return True if (await cluster.vm(name))["steps"] > vm["steps"] else None
+
+    await until("the guest goes on", has_stepped)
 
 
 async def test_a_target_without_memory_refuses_before_a_byte_and_the_guest_runs_on(
@@ -47,17 +74,45 @@ async def test_a_target_without_memory_refuses_before_a_byte_and_the_guest_runs_
         assert f"could not give {VM_BYTES} bytes of memory" in record["reason"]
         assert (record["network"], record["wire_bytes"], record["rounds"]) == (None, 0, [])
         assert record["blackout_s"] is None, "the guest never noticed"
-        vm = await cluster.online("sql01")
-        assert vm["node"] == "node1"
-
-        async def goes_on() -> bool | None:
-            return True if (await cluster.vm("sql01"))["steps"] > vm["steps"] else None
-
-        await until("the guest goes on", goes_on)
+        await goes_on(cluster, "sql01", "node1")
         assert memfds(target) == []
         after = resident(target)
         assert after["RssShmem"] - before["RssShmem"] < MIB
         assert after["RssAnon"] - before["RssAnon"] < 16 * MIB
+
+
+async def test_a_lie_ends_its_attempt_by_name_and_costs_neither_guest_nor_target(
+    tmp_path: Path, story: list[Path]
+) -> None:
+    async with live_cluster(2, tmp_path, story, LYING) as cluster:
+        target = cluster.lab.node("node2").process
+        for lie, sentence in LIES.items():
+            await cluster.create(lie, "32MiB", "node1", "uniform:rate=1MB/s,set=1MiB")
+            before = resident(target)
+
+            record = await ended(cluster, lie, "node2")
+
+            assert record["outcome"] == "failed", lie
+            assert sentence in record["reason"]
+            await goes_on(cluster, lie, "node1")
+            assert resident(target)["RssShmem"] - before["RssShmem"] < MIB, lie
+            assert (await ended(cluster, lie, "node2", verify="full"))["verified"], lie
+
+
+async def test_a_high_level_of_packing_takes_little_more_memory_than_the_lowest(
+    tmp_path: Path, story: list[Path]
+) -> None:
+    async with live_cluster(2, tmp_path, story) as cluster:
+        most_bytes = {}
+        for level in (1, 12):
+            vm = f"text{level}"
+            await cluster.create(vm, "16MiB", "node1", "idle", "text")
+            with Probe(cluster.lab, 16 * MIB, "node1", "node2", busy=False) as probe:
+                record = await ended(cluster, vm, "node2", compress="zstd", level=level, streams=2)
+            assert record["rounds"][0]["packed_pages"] > 0
+            most_bytes[level] = probe.over_bytes["source, anonymous"]
+
+        assert most_bytes[12] - most_bytes[1] < 10 * MIB
 
 
 async def test_kept_images_are_shown_and_give_way_to_a_vm(

@@ -1,0 +1,66 @@
+"""An agent that lies in the first migration of a VM, in the way that the VM's name says."""
+
+import sys
+from dataclasses import replace
+from typing import Any
+
+import numpy as np
+
+from agent.__main__ import main
+from agent.actions import Connect, SendRound
+from agent.batches import HEADER_BYTES, Kind, encode
+from agent.io.connecting import Streams
+from agent.io.outgoing import Outgoing, Source
+from agent.runs import all_pages, runs_from_numbers
+from protocol.messages import OpenStorage
+from protocol.names import PAGE_BYTES, AttemptId, Epoch, VmName
+from tests.fuzz.lies import bomb
+
+
+def forged(lie: str, attempt: AttemptId) -> bytes:
+    """What goes before the first true batch."""
+    one, two = all_pages(1), all_pages(2)
+    match lie:
+        case "run-length":
+            short, long = (encode(Kind.PAGES, attempt, 0, runs) for runs in (one, two))
+            return short[:HEADER_BYTES] + long[HEADER_BYTES:]
+        case "outside":
+            return encode(Kind.PAGES, attempt, 0, runs_from_numbers(np.array([2**31])))
+        case "checksum":
+            return encode(Kind.PAGES, attempt, 0, one, checksum=9) + bytes(PAGE_BYTES)
+        case "bomb":
+            frame = bomb(128 << 20)
+            return encode(Kind.ZSTD, attempt, 0, two, payload_bytes=len(frame)) + frame
+        case "round":
+            return encode(Kind.ZERO, attempt, 1, one)
+    return b""
+
+
+class LyingSource(Source):
+    """One attempt at a time."""
+
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
+        self._told: set[VmName] = set()
+        self._lie = self._last_token = ""
+
+    def connect(self, order: Connect) -> None:
+        self._lie = "" if order.vm in self._told else order.vm
+        self._told.add(order.vm)
+        token = self._last_token if self._lie == "token" else order.token
+        assert token, "the token of another attempt takes another attempt"
+        self._last_token = order.token
+        super().connect(replace(order, token=token))
+
+    async def _stands(self, order: Connect, going: Outgoing, streams: Streams) -> bool:
+        streams.socks[1].sendall(forged(self._lie, order.attempt))
+        return await super()._stands(order, going, streams)
+
+    def send_round(self, order: SendRound) -> None:
+        if self._lie == "out-of-turn":
+            self.say(order.attempt, OpenStorage(order.attempt, Epoch(2)))
+        super().send_round(order)
+
+
+if __name__ == "__main__":
+    sys.exit(main(LyingSource))
