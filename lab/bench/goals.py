@@ -6,7 +6,7 @@ from typing import Any
 
 from lab.bench.comparisons import WIRE, Case, Comparison
 from lab.bench.figures import Spread, short
-from lab.bench.loads import CALM, FAST, LOADS, RECORDS, TEXT
+from lab.bench.loads import CALM, EMPTY, FAST, LOADS, RECORDS, TEXT
 from lab.bench.qemu_words import (
     MULTIFD,
     PLAIN,
@@ -168,6 +168,9 @@ VERIFIED = Comparison(
         ),
         Case("written, 2 streams", CALM, "downtime", {**DOWNTIME, "streams": 2}, "full"),
         Case("written and packed", CALM, "downtime", {**DOWNTIME, "compress": "zstd"}, "full"),
+        Case("written, deltas", CALM, "downtime", {**DOWNTIME, "delta": "64MiB"}, "full"),
+        Case("zero pages, 2 streams", EMPTY, travel={"streams": 2}, verify="full"),
+        Case("packed hard", TEXT, travel={"compress": "zstd", "level": 9}, verify="full"),
     ),
     rounds_max=2,
 )

@@ -38,6 +38,7 @@ class Load:
 
 IDLE = Load("idle")
 TEXT = Load("text", fill="text")
+EMPTY = Load("zero pages", fill="zero")
 CALM = Load("uniform 20 MB/s over 64 MiB", "uniform", 20_000_000, 64 * MIB)
 FAST = Load("uniform 1 GB/s over 512 MiB", "uniform", 1_000_000_000, 512 * MIB)
 HOT = Load("hot and cold: 200 MB/s over 28 MiB, 1 over all else", "hotcold", 201_000_000, 28 * MIB)
