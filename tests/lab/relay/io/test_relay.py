@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 
 from lab.links.impairment import Impairment
-from lab.procfs import waited_s
 from lab.relay.faults import Fault, dump
 from lab.relay.io.relay import Relay, ask
 from lab.relay.io.splicing import readable
@@ -103,9 +102,10 @@ async def carry(client: socket.socket, server: socket.socket, content: bytes) ->
     sending, got = asyncio.ensure_future(send()), bytearray()
     while piece := await loop.sock_recv(server, 1 << 20):
         got += piece
+    took_s = _now() - begun_s
     await sending
-    assert bytes(got) == content
-    return _now() - begun_s
+    assert got == content
+    return took_s
 
 
 @pytest.mark.parametrize(
@@ -128,15 +128,16 @@ async def test_streams_arrive_whole_both_ways_at_once_on_any_wire(
 
 
 async def test_a_rate_is_what_it_says(tmp_path: Path) -> None:
+    content, wanted_s = bytes(12_500_000), 0.5 * 1514 / 1448
+    took_s: list[float] = []
     async with ground(tmp_path, ", rate: 200Mbit/s") as made:
-        client, server = await made.pair()
-        waited_before_s = waited_s(os.getpid())
-        with client, server:
-            took_s = await carry(client, server, bytes(12_500_000))
-        wanted_s = 0.5 * 1514 / 1448
-        # A busy machine makes it slower, by no more than the time that it had for others.
-        others_s = waited_s(os.getpid()) - waited_before_s
-        assert 0.95 * wanted_s < took_s < 1.05 * wanted_s + others_s
+        for _ in range(10):  # a busy machine, or its host, makes it slower, and never faster
+            client, server = await made.pair()
+            with client, server:
+                took_s.append(await carry(client, server, content))
+            if took_s[-1] < 1.05 * wanted_s:
+                break
+    assert min(took_s) == pytest.approx(wanted_s, rel=0.05), took_s
 
 
 async def test_a_delay_is_what_it_says_for_streams_and_datagrams(tmp_path: Path) -> None:
