@@ -13,6 +13,9 @@ THROTTLE_MAX = 0.99
 """A guest from which more is taken stands still, and that is a pause."""
 
 
+SCATTERED_PAGES_PER_S = 400_000
+"""How many pages that lie apart the processors are taken to move, until a round has shown it."""
+
 COPYING_SHARE_MIN = 0.25
 
 
@@ -100,12 +103,14 @@ class Seen:
 
     def pages_in(self, seconds: float) -> int:
         """How many pages travel in `seconds`, within the limit that was asked for: a short round
-        may have slipped through in one burst.
+        may have slipped through in one burst. Round 0's pages lie together, and written ones apart.
         """
         busy = next((record for record in reversed(self.rounds) if record.pages > 0), None)
         if busy is None:
             return 0
         pages = pages_per_s(busy)
+        if busy.round == 0:
+            pages = min(pages, SCATTERED_PAGES_PER_S)
         if limit := self.travel.rate_bytes_per_s:
             pages = min(pages, limit * travelled(busy) / max(busy.wire_bytes, 1))
         return int(pages * seconds)

@@ -15,6 +15,13 @@ def seen(*rounds: RoundRecord) -> Seen:
     return Seen(rounds, 100_000)
 
 
+def test_written_pages_are_not_taken_to_be_as_fast_as_those_of_round_0() -> None:
+    first = a_round(0, 1_200_000, left=900_000)
+
+    assert seen(first).pages_in(1.0) == 400_000
+    assert seen(first, a_round(1, 900_000, left=0)).pages_in(1.0) == 900_000
+
+
 def test_zero_pages_do_not_make_the_network_look_fast() -> None:
     assert seen(a_round(0, 10_000, left=0, zero=9_000)).pages_in(1.0) == 1_000
     assert seen(a_round(0, 10_000, left=0, zero=10_000)).pages_in(1.0) == 10_000
