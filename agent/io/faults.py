@@ -12,6 +12,7 @@ import os
 import select
 import socket
 import struct
+import time
 
 import numpy as np
 import numpy.typing as npt
@@ -25,6 +26,8 @@ _PAGEFAULT = 0x12
 _MESSAGE = struct.Struct("<B7xQQI4x")
 _MESSAGES_AT_ONCE = 64
 _KEEP_SIZE_AND_PUNCH_HOLE = 3
+
+PUNCHED_WITHIN_S, PUNCH_AGAIN_S = 1.0, 0.001
 
 _libc = ctypes.CDLL(None, use_errno=True)
 _libc.fallocate.argtypes = (ctypes.c_int, ctypes.c_int, ctypes.c_long, ctypes.c_long)
@@ -48,13 +51,31 @@ def handed_over(sock: socket.socket) -> int | None:
     return fds[0] if fds else None
 
 
-def punch(memory_fd: int, runs: Runs) -> None:
-    """Take these pages out of the VM's memory, for every process that maps it."""
+def punch(memory_fd: int, runs: Runs, within_s: float = PUNCHED_WITHIN_S) -> None:
+    """Take these pages out of the VM's memory, for every process that maps it, or raise OSError.
+
+    Of a huge page that somebody holds, the kernel only clears the part and calls that a success. A
+    guest would read zeros there, so each hole is looked at, and made again for up to `within_s`.
+    """
     for start, count in zip(runs.starts.tolist(), runs.counts.tolist(), strict=True):
-        offset, length = start * PAGE_BYTES, count * PAGE_BYTES
-        if _libc.fallocate(memory_fd, _KEEP_SIZE_AND_PUNCH_HOLE, offset, length) != 0:
-            error = ctypes.get_errno()
-            raise OSError(error, f"pages cannot be taken out of memory: {os.strerror(error)}")
+        give_up_s = time.monotonic() + within_s
+        while not _punched(memory_fd, start * PAGE_BYTES, count * PAGE_BYTES):
+            if time.monotonic() >= give_up_s:
+                held = f"page {start} cannot be taken out of memory: its huge page is held"
+                raise OSError(errno.EBUSY, held)
+            time.sleep(PUNCH_AGAIN_S)
+
+
+def _punched(memory_fd: int, offset: int, length: int) -> bool:
+    if _libc.fallocate(memory_fd, _KEEP_SIZE_AND_PUNCH_HOLE, offset, length) != 0:
+        error = ctypes.get_errno()
+        raise OSError(error, f"pages cannot be taken out of memory: {os.strerror(error)}")
+    try:
+        return os.lseek(memory_fd, offset, os.SEEK_DATA) >= offset + length
+    except OSError as error:
+        if error.errno == errno.ENXIO:  # nothing lies behind
+            return True
+        raise
 
 
 class Faults:

@@ -352,7 +352,7 @@ class Target:
         if incoming.clearing is not None:
             await asyncio.gather(incoming.clearing, return_exceptions=True)
         await incoming.now.end()
-        # They keep the VM's mapping, and its descriptor; the collector of cycles is in no hurry.
+        # They keep the VM's mapping; the collector of cycles is in no hurry.
         incoming.now.receivers.clear()
         incoming.now.talk = None
 

@@ -11,6 +11,7 @@ import numpy as np
 import xxhash
 
 from agent.guests import Pages
+from agent.io.mapping import HUGE_BYTES, mapped
 from protocol.errors import NoMemory, Refused
 from protocol.io.kernel import memfd_create
 from protocol.names import PAGE_BYTES
@@ -23,7 +24,7 @@ POPULATED_AT_ONCE = 2
 """Chunks that are populated side by side: the kernel spends its time on clearing pages."""
 
 _HASHED_AT_ONCE_PAGES = 1024
-_MADV_COLD, _MADV_POPULATE_WRITE = 20, 23
+_MADV_COLD, _MADV_POPULATE_WRITE, _MADV_COLLAPSE = 20, 23, 25
 _EINVAL = 22
 
 # Functions called through ctypes release the interpreter lock, so a thread that populates or
@@ -64,16 +65,16 @@ class VmMemory:
     """The pages of one VM, shared with its worker by `fd`.
 
     `populate`, `digest` and `close` may be called from threads and take long for large VMs; a
-    closed memory must not be used any more, by whoever still has a view of it.
+    closed memory must not be used any more, by whoever still has a view of it. Only a memory that
+    is mapped `by_page` can have its writes tracked, and only another can be given huge pages.
     """
 
-    def __init__(self, fd: int, memory_bytes: int) -> None:
+    def __init__(self, fd: int, memory_bytes: int, *, by_page: bool = True) -> None:
         self.fd = fd
         self.memory_bytes = memory_bytes
         self.pages = memory_bytes // PAGE_BYTES
-        self._map = mmap.mmap(fd, memory_bytes, mmap.MAP_SHARED)
-        self.view = memoryview(self._map)
-        self.array: Pages = np.frombuffer(self._map, np.uint64).reshape(self.pages, -1)
+        self.view = mapped(fd, memory_bytes, by_page=by_page)
+        self.array: Pages = np.frombuffer(self.view, np.uint64).reshape(self.pages, -1)
         self.address = self.array.ctypes.data
         self._closed = False
 
@@ -84,7 +85,7 @@ class VmMemory:
         fd = memfd_create(f"vm-{name}"[:200])
         try:
             os.ftruncate(fd, memory_bytes)
-            return cls(fd, memory_bytes)
+            return cls(fd, memory_bytes, by_page=False)
         except OSError as error:
             os.close(fd)
             raise NoMemory(
@@ -96,7 +97,8 @@ class VmMemory:
             raise
 
     def populate(self, progress: Callable[[int], bool] | None = None) -> bool:
-        """Take all pages from the machine now, so that no copy waits for them later.
+        """Take all pages from the machine now, so that no copy waits for them later; as huge ones
+        where it has them.
 
         After each chunk `progress` hears how many bytes there are; it says False to stop there,
         and then so does `populate`. The contents of pages stay what they are.
@@ -130,6 +132,7 @@ class VmMemory:
 
     def _populate_chunk(self, start: int, end: int) -> None:
         length = end - start
+        self._collapse(start, end)
         if _libc.madvise(self.address + start, length, _MADV_POPULATE_WRITE) == 0:
             # Populating counts as a use of each page. At the next, which is when the VM leaves, the
             # kernel would move the page to its active ones: a third of what `sendfile` costs.
@@ -142,6 +145,13 @@ class VmMemory:
                 f"({os.strerror(error)}); free some, or make the VM smaller."
             )
         os.posix_fallocate(self.fd, start, length)  # kernels before 5.14 do not know the advice
+
+    def _collapse(self, start: int, end: int) -> None:
+        """The kernel sends and frees a huge page as one. It makes them where a page is there
+        already, since 6.1, unless it has no room or may not: then pages stay small, and are slower.
+        """
+        self.array[start // PAGE_BYTES : end // PAGE_BYTES : HUGE_BYTES // PAGE_BYTES, 0].max()
+        _libc.madvise(self.address + start, end - start, _MADV_COLLAPSE)
 
     def digest(self, sampled: bool) -> bytes:
         """A hash of all pages, or of a sample; only of a paused VM does it say anything."""
@@ -159,10 +169,6 @@ class VmMemory:
         self._closed = True
         for start, end in self._chunks():
             _libc.madvise(self.address + start, end - start, mmap.MADV_REMOVE)
-        self.view.release()
-        self.array = np.empty((0, 512), np.uint64)
+        # The empty mapping goes with the last view of it.
+        self.view, self.array = memoryview(b""), np.empty((0, 512), np.uint64)
         os.close(self.fd)
-        try:
-            self._map.close()
-        except BufferError:
-            pass  # the empty mapping goes with the last view of it

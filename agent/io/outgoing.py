@@ -373,7 +373,7 @@ class Source:
             await asyncio.gather(going.pass_job, return_exceptions=True)
         if going.tracker is not None:
             going.tracker.close()
-        # They keep the VM's mapping, and its descriptor; the collector of cycles is in no hurry.
+        # They keep the VM's mapping; the collector of cycles is in no hurry.
         going.talk = going.sender = going.dirty = going.tracker = going.broken = None
 
     async def close_all(self) -> None:

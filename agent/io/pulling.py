@@ -255,10 +255,11 @@ class Pulling:
                 self._array[numbers] = content
             elif kind is pulls.Kind.ABSENT:
                 new = numbers[~self._missing[numbers]]
+                self._vm.lacks_pages = True
+                # First: where that fails they are named again, and must be new then, too.
+                faults.punch(self._memory.fd, runs_from_numbers(new))
                 self._missing[new] = True
                 self._left += len(new)
-                self._vm.lacks_pages = True
-                faults.punch(self._memory.fd, runs_from_numbers(new))
             else:
                 self._has_late = True
                 self._tell(LateLanded(self._attempt, self._left))

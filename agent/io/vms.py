@@ -33,7 +33,7 @@ from agent.io.warm import WarmParent
 from agent.io.worker import WorkerOrder
 from agent.save_words import StateNotWritten, StateWritten
 from protocol.errors import ClusterError
-from protocol.names import Epoch, Hold, VmName, VmSpec
+from protocol.names import Epoch, Fill, Hold, VmName, VmSpec
 from protocol.workload import DISK_WORKLOADS, disk_bytes
 
 T = TypeVar("T")
@@ -98,21 +98,21 @@ class Vms:
         return vm
 
     async def make(self, name: VmName, vm: Vm, epoch: Epoch, *, boot: bool) -> None:
-        """Memory and worker; a target's memory is populated first, so that no copy waits for it.
-        What was saved is read before its worker begins.
+        """Memory and worker; the memory is populated first, so that no copy waits for it, unless
+        nobody will write it. What was saved is read before its worker begins.
         """
         is_saved = vm.spec.saved is not None
         if boot or is_saved:
             await self.open_disk(name, vm, epoch, boot=boot)
             await self._kept.drop(name)
         memory = vm.memory = await self._memory(name, vm)
+        if not (boot and vm.spec.workload.name == "idle" and vm.spec.fill is Fill.ZERO):
+            await self._in_thread(vm, memory.populate, lambda _done_bytes: not vm.is_ending)
         if is_saved:
             reading = self._storage.restore(Standing(name, epoch, vm.spec, memory, vm.is_wanted))
             await self._using(vm, reading)
-        elif not boot:
-            await self._in_thread(vm, memory.populate, lambda _done_bytes: not vm.is_ending)
-            if vm.has_old_pages:
-                vm.image = await self._in_thread(vm, hash_image, memory)
+        elif vm.has_old_pages:
+            vm.image = await self._in_thread(vm, hash_image, memory)
         spawning = asyncio.create_task(
             VmWorker.spawn(
                 self._warm,
@@ -218,7 +218,7 @@ class Vms:
             await self._kept.keep(name, vm.memory, self._used_beside(vm))
         elif vm.memory is not None:
             await asyncio.to_thread(vm.memory.close)
-        # Not left to the collector of cycles: the mapping keeps a descriptor open.
+        # Not left to the collector of cycles, which would keep the mapping.
         vm.worker = vm.memory = vm.disk = None
 
     def _forget(self, name: VmName, vm: Vm) -> None:

@@ -158,8 +158,7 @@ class Worker:
     def _track(self) -> None:
         """Map every page before it is tracked, so that no first write waits for a page fault."""
         memory = self._shared.memory
-        take = memory.populate if self._order.boot else memory.map_populated
-        take(self._go_on_populating)
+        memory.map_populated(self._go_on_populating)
         if self._order.tracker == KERNEL:
             self._uffd = self._watch(memory)  # open until the end
         self._control.set_address(memory.address)

@@ -137,7 +137,7 @@ def _receiver(socks: Socks, memory: VmMemory, arrivals: "queue.Queue[object]") -
     )
 
 
-def _send(travel: Travel, socks: Socks, memory: VmMemory, runs: Runs) -> None:
+def _send(travel: Travel, socks: Socks, memory: VmMemory, runs: Runs, guest: VmMemory) -> None:
     _sender(travel, socks, memory).send_round(
         0,
         runs,

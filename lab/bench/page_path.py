@@ -45,7 +45,9 @@ COMPARED_PAGES = 4096
 
 Socks = list[socket.socket]
 Ends = tuple[VmMemory, VmMemory]
-Sending = Callable[[Socks, VmMemory, Runs], None]
+Sending = Callable[[Socks, VmMemory, Runs, VmMemory], None]
+"""The last is the same memory as its guest maps it, where writes are tracked."""
+
 Receiving = Callable[[Socks, VmMemory], None]
 
 
@@ -73,7 +75,7 @@ class Result:
 # The ways
 
 
-def send_bare(socks: Socks, memory: VmMemory, runs: Runs) -> None:
+def send_bare(socks: Socks, memory: VmMemory, runs: Runs, guest: VmMemory) -> None:
     """What any program does that sends a buffer and knows nothing of pages."""
     socks[0].setsockopt(socket.IPPROTO_TCP, socket.TCP_CONGESTION, CONGESTION_CONTROL)
     for start in range(0, memory.memory_bytes, PIECE_BYTES):
@@ -88,15 +90,15 @@ def receive_bare(socks: Socks, memory: VmMemory) -> None:
         got += count
 
 
-def send_pages(socks: Socks, memory: VmMemory, runs: Runs) -> None:
+def send_pages(socks: Socks, memory: VmMemory, runs: Runs, guest: VmMemory) -> None:
     sender = PageSender(socks, memory, ATTEMPT, checked=False)
     sender.send_round(0, runs, zero_check=False, stop=threading.Event())
     # Not closed: one stream's end would be news to the receiver while it reads the other.
 
 
-def send_checked_pages(socks: Socks, memory: VmMemory, runs: Runs) -> None:
+def send_checked_pages(socks: Socks, memory: VmMemory, runs: Runs, guest: VmMemory) -> None:
     """With a checksum on every batch, a look for zero pages, and looks at what a guest wrote."""
-    tracker = KernelTracker(os.getpid(), memory.address, memory.pages)
+    tracker = KernelTracker(os.getpid(), guest.address, guest.pages)
     PageSender(socks, memory, ATTEMPT).send_round(
         0,
         runs,
@@ -141,7 +143,7 @@ def each_its_part(send: bool, scattered: bool) -> Callable[..., None]:
             if not send and not scattered:
                 sums_in(memory.array, piece)
 
-    def move_all(socks: Socks, memory: VmMemory, *_: Runs) -> None:
+    def move_all(socks: Socks, memory: VmMemory, *_: object) -> None:
         runs = some_pages(memory.pages) if scattered else all_pages(memory.pages)
         shares = stripes(runs, len(socks), STRIPE_PAGES)
         with concurrent.futures.ThreadPoolExecutor(len(socks)) as pool:
@@ -189,9 +191,11 @@ def measure(way: Way, ends: Ends, runs: Runs) -> tuple[float, float]:
     def send() -> tuple[Socks, Callable[[], None]]:
         socks = [socket.create_connection(server.getsockname()) for _ in range(way.streams)]
         source.populate()
-        track_writes(source.address, source.memory_bytes)
-        PagemapScan(os.getpid(), source.address, source.pages).written(protect=True)
-        return socks, lambda: way.send(socks, source, runs)
+        guest = VmMemory(source.fd, source.memory_bytes)
+        guest.map_populated(lambda _: True)
+        track_writes(guest.address, guest.memory_bytes)
+        PagemapScan(os.getpid(), guest.address, guest.pages).written(protect=True)
+        return socks, lambda: way.send(socks, source, runs, guest)
 
     def receive() -> tuple[Socks, Callable[[], None]]:
         socks = [server.accept()[0] for _ in range(way.streams)]
@@ -278,6 +282,7 @@ def page_path(memory_bytes: int, rounds: int, note: Callable[[str], None]) -> li
         closing(VmMemory.create("bench-target", memory_bytes)) as target,
     ):
         note(f"filling {memory_bytes / GIB:g} GiB")
+        source.populate()
         target.populate()
         for _ in filled(source, Fill.RANDOM, seed=1):
             pass

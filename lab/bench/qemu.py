@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from agent.io.mapping import HUGE_BYTES
 from agent.io.memory import VmMemory
 from lab.bench.qemu_guests import CONGESTION, Qemu
 from lab.bench.qemu_words import (
@@ -34,7 +35,6 @@ from lab.procfs import Process, stat
 BEATS_BEFORE, BEATS_AFTER = 60, 40
 SWEEP_MAX_S = 4.0
 READY_S, ENDED_S, LOOK_EVERY_S = 30.0, 120.0, 0.002
-COPY_BYTES = 64 << 20
 _OWN_NETWORK = (
     *("unshare", "--net", "sh", "-c"),
     f"ip link set lo up && echo {CONGESTION} > /proc/sys/net/ipv4/tcp_congestion_control"
@@ -63,6 +63,7 @@ async def migrated(
     try:
         _fill(ram, content)
         here = f"memory-backend-file,{options[0]},mem-path={ram},share=on,{options[1]}"
+        here += f",align={HUGE_BYTES}"
         boot = qemu.boot(way, load)
         words = argv(qemu.program, (size, here), boot, _sockets(folder, "source"))
         prefix = list(_OWN_NETWORK) if qemu.own_network else []
@@ -149,12 +150,12 @@ def _sockets(folder: Path, name: str) -> dict[str, str]:
 
 
 def _fill(path: Path, content: VmMemory) -> None:
-    """The same bytes in a file of RAM; nothing of it touches a disk."""
-    with path.open("wb", buffering=0) as file:
-        for start in range(0, content.memory_bytes, COPY_BYTES):
-            piece = content.view[start : start + COPY_BYTES]
-            while piece:
-                piece = piece[file.write(piece) :]
+    """The same bytes in a file of RAM, in huge pages as ours are; nothing of it touches a disk."""
+    with path.open("w+b") as file:
+        os.posix_fallocate(file.fileno(), 0, content.memory_bytes)
+        ram = VmMemory(file.fileno(), content.memory_bytes, by_page=False)
+        ram.populate()
+        ram.array[:] = content.array
 
 
 @asynccontextmanager

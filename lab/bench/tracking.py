@@ -38,6 +38,7 @@ def _steps(tracked: bool) -> float:
     fork = multiprocessing.get_context("fork")
     here, there = fork.Pipe()
     with closing(VmMemory.create("bench-tracked", SET_BYTES + PAGE_BYTES)) as memory:
+        memory.populate()
         child = fork.Process(target=_guest, args=(memory, tracked, there))
         child.start()
         try:
@@ -61,10 +62,11 @@ def _steps(tracked: bool) -> float:
             child.join()
 
 
-def _guest(memory: VmMemory, tracked: bool, end: End) -> None:
+def _guest(made: VmMemory, tracked: bool, end: End) -> None:
+    memory = VmMemory(made.fd, made.memory_bytes)
     guest = Writer(Workload("wave", 0, SET_BYTES, 0), memory.array)
     guest.boot(1)
-    memory.populate()
+    memory.map_populated(lambda _: True)
     uffd = track_writes(memory.address, memory.memory_bytes) if tracked else -1
     end.send(memory.address)
     end.recv()

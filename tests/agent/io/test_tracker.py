@@ -117,8 +117,10 @@ def test_more_runs_than_one_scan_holds_are_all_found() -> None:
 @kernel_tracks
 def test_what_the_kernel_need_not_watch_for_a_while_is_found_all_the_same() -> None:
     pages = 3 * STRETCH_PAGES
-    memory = VmMemory.create("test", pages * PAGE_BYTES)
-    memory.populate()
+    made = VmMemory.create("test", pages * PAGE_BYTES)
+    made.populate()
+    memory = VmMemory(made.fd, made.memory_bytes)
+    memory.map_populated(lambda _: True)
     uffd = track_writes(memory.address, memory.memory_bytes)
     kernel = KernelTracker(os.getpid(), memory.address, pages)
     tracker = SparingTracker(kernel, pages, clock=lambda: 0.0)
