@@ -17,6 +17,7 @@ import time
 import numpy as np
 import numpy.typing as npt
 
+from agent.io.mapping import is_hole
 from agent.runs import Runs
 from protocol.names import PAGE_BYTES
 
@@ -70,12 +71,7 @@ def _punched(memory_fd: int, offset: int, length: int) -> bool:
     if _libc.fallocate(memory_fd, _KEEP_SIZE_AND_PUNCH_HOLE, offset, length) != 0:
         error = ctypes.get_errno()
         raise OSError(error, f"pages cannot be taken out of memory: {os.strerror(error)}")
-    try:
-        return os.lseek(memory_fd, offset, os.SEEK_DATA) >= offset + length
-    except OSError as error:
-        if error.errno == errno.ENXIO:  # nothing lies behind
-            return True
-        raise
+    return is_hole(memory_fd, offset, length)
 
 
 class Faults:

@@ -28,6 +28,7 @@ from agent.batches import (
     to_send_again,
 )
 from agent.encoding import Content, Encoder, Packed, pages_at
+from agent.io.mapping import is_hole
 from agent.io.pages import PageStore, gather, sums_in, vectors_of, zeros_in, zeros_of
 from agent.io.rounds import Round, Tally
 from agent.io.stream import Stream
@@ -139,7 +140,9 @@ class Lane:
         if len(runs) == 0:
             return
         before_bytes = self.tally.wire_bytes
-        if self._packs:
+        if job.zero_check and self._was_never_used(runs):
+            self._send_zeros(job, runs.numbers())
+        elif self._packs:
             self._send_gathered(job, runs, packs=True)
         elif not self._checked:
             self._send_straight(job, runs)
@@ -154,6 +157,10 @@ class Lane:
             self._encoder.sent(sent_bytes, self._wire_s)
 
     # ---- without a look at the pages
+
+    def _was_never_used(self, runs: Runs) -> bool:
+        first, behind = int(runs.starts[0]), int(runs.ends[-1])
+        return is_hole(self._fd, first * PAGE_BYTES, (behind - first) * PAGE_BYTES)
 
     def _send_straight(self, job: Round, runs: Runs) -> None:
         runs = self._part_zero_pages(job, runs)

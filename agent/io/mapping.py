@@ -1,4 +1,4 @@
-"""Where a VM's memory lies in a process, which decides whether huge pages are mapped whole.
+"""The file that is a VM's memory: where it lies in a process, and where it has no pages.
 
 The kernel maps a huge page by one entry only at an address that is a multiple of its size
 (Documentation/admin-guide/mm/transhuge.rst). One page further on it maps each page by itself, and
@@ -6,6 +6,7 @@ so finds writes page by page, whatever its version and settings.
 """
 
 import ctypes
+import errno
 import mmap
 import os
 
@@ -35,3 +36,13 @@ def mapped(fd: int, length_bytes: int, *, by_page: bool) -> memoryview:
         error = ctypes.get_errno()
         raise OSError(error, os.strerror(error))
     return memoryview(room)[skipped : skipped + length_bytes]
+
+
+def is_hole(fd: int, offset: int, length_bytes: int) -> bool:
+    """Whether the file has no page in that part. Reading it would find zeros, and make pages."""
+    try:
+        return os.lseek(fd, offset, os.SEEK_DATA) >= offset + length_bytes
+    except OSError as error:
+        if error.errno == errno.ENXIO:  # nor anywhere behind it
+            return True
+        raise

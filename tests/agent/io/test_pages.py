@@ -113,6 +113,19 @@ def test_a_page_that_became_zero_again_is_cleared_and_a_fresh_one_is_not_touched
         assert (way.target.array[5] == 9).all()
 
 
+def test_memory_that_was_never_used_travels_as_zeros_and_takes_no_room_at_its_source() -> None:
+    pages = 4 * 4096
+    with path(pages, checked=False) as way:
+        way.source.array[2 * 4096 - 1, 511] = 1
+
+        sent = way.send(0, all_pages(pages), zero_check=True)
+        way.landed()
+
+        assert (sent.pages, sent.zero_pages) == (pages, pages - 1)
+        assert os.fstat(way.source.fd).st_blocks * 512 <= 4096 * PAGE_BYTES, "one batch was read"
+        assert way.target.array.any(axis=1).nonzero()[0].tolist() == [2 * 4096 - 1]
+
+
 def test_a_page_with_a_single_bit_is_not_zero() -> None:
     array = np.zeros((6, 512), dtype=np.uint64)
     array[1, 1], array[3, 255], array[5, 510] = 1, 2**63, 1
