@@ -9,6 +9,7 @@ from collections.abc import Iterable
 import numpy as np
 
 from agent import pulls
+from agent.ranks import distinct
 from agent.runs import NO_PAGES, Pages
 
 WINDOW_PAGES = 4096
@@ -64,7 +65,7 @@ class PullOrder:
         return numbers
 
     def _asked_for(self) -> Pages:
-        asked = np.unique(np.array(self._demanded[: pulls.PAGES_MAX], np.int64))
+        asked = distinct(np.array(self._demanded[: pulls.PAGES_MAX], np.int64))
         del self._demanded[: pulls.PAGES_MAX]
         wanted: Pages = asked[self._lacking[asked]]  # what was sent before is on its way
         return wanted

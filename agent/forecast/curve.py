@@ -12,6 +12,7 @@ from typing import Self
 import numpy as np
 
 from agent.forecast.mixture import Numbers, classes
+from agent.ranks import distinct
 from protocol.messages import Spread, Window
 
 CHANGED = 2.0
@@ -99,7 +100,7 @@ def joined(seen: Sequence[Window], known: Sequence[Window]) -> tuple[Window, ...
 
 def _grid(times: Numbers) -> Numbers:
     fine = np.geomspace(min(1e-5, times[0] / 10), FOREVER_S, _TABLE)
-    return np.unique(np.concatenate(([0.0], fine, times)))
+    return distinct(np.concatenate(([0.0], fine, times)))
 
 
 def _slopes(times: Numbers, pages: Numbers) -> Numbers:

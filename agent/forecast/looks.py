@@ -3,10 +3,9 @@
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-import numpy as np
-
 from agent.forecast.curve import UNSTEADY
 from agent.forecast.passes import EVERYWHERE
+from agent.ranks import quantiles
 from agent.runs import Runs, no_runs
 from protocol.messages import Spread, Window
 
@@ -56,7 +55,7 @@ class Looks:
         numbers = self.written.numbers()
         if not len(numbers):
             return EVERYWHERE
-        return tuple(float(at) for at in np.quantile((numbers + 0.5) / pages, EVERYWHERE))
+        return tuple(quantiles((numbers + 0.5) / pages, EVERYWHERE))
 
     def windows(self) -> tuple[Window, ...]:
         """u(t) is an expectation, so the mean is taken: a guest that writes in bursts often writes

@@ -23,6 +23,7 @@ from agent.io.pages import room_for
 from agent.io.pull_wire import receive_into, tuned
 from agent.io.vm_here import Vm
 from agent.pull_words import LateLanded, MissingCounted, PullBroke, PullDone, PullJoined
+from agent.ranks import quantiles
 from agent.runs import Pages, Runs, runs_from_numbers
 from protocol.codec import encode_frame
 from protocol.errors import BadBatch, ClusterError
@@ -335,5 +336,5 @@ def waits_of(waits_s: Sequence[float]) -> tuple[int, float, float]:
     """How many waits there were, their median and the one that 99 of 100 do not exceed."""
     if not waits_s:
         return 0, 0.0, 0.0
-    median_s, p99_s = np.quantile(waits_s, (0.5, 0.99)).tolist()
+    median_s, p99_s = quantiles(waits_s, (0.5, 0.99))
     return len(waits_s), median_s, p99_s

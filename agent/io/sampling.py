@@ -22,6 +22,7 @@ from agent.io.tracker import DirtyTracker
 from agent.io.vm_here import Vm, Watch
 from agent.io.vms import Vms
 from agent.packing import Packer
+from agent.ranks import distinct
 from agent.runs import no_runs, union
 from protocol.errors import ClusterError
 from protocol.names import PAGE_BYTES
@@ -139,7 +140,7 @@ def probe(memory: VmMemory, travel: Travel) -> tuple[float, float, float]:
     """The share of zero pages among some groups of neighbours; what compressing leaves of the
     others, and how many bytes a second one thread compresses.
     """
-    starts = np.unique(np.linspace(0, max(0, memory.pages - GROUP_PAGES), PROBE_GROUPS).astype(int))
+    starts = distinct(np.linspace(0, max(0, memory.pages - GROUP_PAGES), PROBE_GROUPS).astype(int))
     pages = np.concatenate([np.arange(at, min(at + GROUP_PAGES, memory.pages)) for at in starts])
     # Never all of them at once: the first pass takes its buffers at the same moment.
     parts = np.array_split(pages, PROBE_PARTS)
