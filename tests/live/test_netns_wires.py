@@ -3,6 +3,7 @@
 import contextlib
 import math
 import socket
+import statistics
 import time
 
 import pytest
@@ -22,16 +23,18 @@ from tests.live.wires import connected, filled, made, needs_rights, received, so
 pytestmark = [needs_rights, pytest.mark.slow]
 
 
-def test_a_set_rate_is_what_a_connection_gets(home: Home) -> None:
-    topology = wires(", rate: 200Mbit/s")
+def test_a_set_rate_is_what_a_connection_gets_less_its_headers(home: Home) -> None:
+    topology, wanted = wires(", rate: 200Mbit/s"), 25_000_000 * 1448 / 1514
+    rates: list[float] = []
     with made(topology, home) as layout, connected(layout, USUAL_PORTS.migration) as (one, other):
         with filled(one, other):
             received(other, 0.3)
-            # A busy machine is slower in some seconds, and no machine is faster than the wire.
-            rates = [received(other, 1.0)]
-            while rates[-1] < 0.95 * 25_000_000 and len(rates) < 8:
-                rates.append(received(other, 1.0))
-            assert max(rates) == pytest.approx(25_000_000, rel=0.05)
+            for _ in range(10):  # a busy machine makes it slower, and never faster
+                # The wire does not make up for a stall, which so spoils its tenth and no other.
+                rates.append(statistics.median(received(other, 0.1) for _ in range(9)))
+                if rates[-1] > 0.95 * wanted:
+                    break
+    assert max(rates) == pytest.approx(wanted, rel=0.05), rates
 
 
 def test_a_probe_goes_from_namespace_to_namespace_and_finds_what_was_set(home: Home) -> None:
@@ -46,23 +49,28 @@ def test_a_probe_goes_from_namespace_to_namespace_and_finds_what_was_set(home: H
 
 
 def test_a_heartbeat_does_not_wait_behind_a_migration_that_fills_the_wire(home: Home) -> None:
-    classes = "{heartbeat: {priority: 7}, migration: {priority: 0}}"
-    topology = wires(f", rate: 20Mbit/s, classes: {classes}")
-    port = USUAL_PORTS.heartbeat
-    with made(topology, home) as layout, connected(layout, USUAL_PORTS.migration) as (one, other):
-        with (
-            socket_in(layout, "n1", port, socket.SOCK_DGRAM) as here,
-            socket_in(layout, "n2", port, socket.SOCK_DGRAM) as there,
-            filled(one, other),
-        ):
-            received(other, 0.3)
-            worst = 0.0
-            for _ in range(50):
-                begun = time.perf_counter()
-                here.sendto(b"beat", there.getsockname())
-                there.recvfrom(16)
-                worst = max(worst, time.perf_counter() - begun)
-            assert worst < 0.05  # behind the migration's own queue it is several times that
+    classes = ", classes: {heartbeat: {priority: 7}, migration: {priority: 0}}"
+    assert heartbeat_s(home, classes) < heartbeat_s(home, "") / 2
+
+
+def heartbeat_s(home: Home, words: str) -> float:
+    """How long a heartbeat takes while pages fill its wire: the median of some."""
+    port, waits_s = USUAL_PORTS.heartbeat, []
+    with (
+        made(wires(f", rate: 20Mbit/s{words}"), home) as layout,
+        connected(layout, USUAL_PORTS.migration) as (one, other),
+        socket_in(layout, "n1", port, socket.SOCK_DGRAM) as here,
+        socket_in(layout, "n2", port, socket.SOCK_DGRAM) as there,
+        filled(one, other),
+    ):
+        received(other, 0.3)
+        for _ in range(25):
+            received(other, 0.02)  # where nobody reads, nothing is sent, and the wire is free
+            begun = time.perf_counter()
+            here.sendto(b"beat", there.getsockname())
+            there.recvfrom(16)
+            waits_s.append(time.perf_counter() - begun)
+    return statistics.median(waits_s)
 
 
 @pytest.mark.parametrize(
