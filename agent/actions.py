@@ -251,7 +251,9 @@ class Reserve:
 
 @dataclass(frozen=True, slots=True)
 class DigestMemory:
-    """Take the digest of the target's pages. Ends in MemoryDigested."""
+    """Take the digest of this end's pages; in a post-copy of those that the target does not lack,
+    after SendLate or LateLanded. Ends in MemoryDigested, on a source also in PeerLost.
+    """
 
     attempt: AttemptId
     verify: Verify

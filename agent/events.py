@@ -322,7 +322,7 @@ class RoundLanded:
 
 @dataclass(frozen=True, slots=True)
 class MemoryDigested:
-    """The digest of the target's own pages."""
+    """The digest of this end's own pages."""
 
     attempt: AttemptId
     digest: bytes

@@ -21,6 +21,7 @@ from agent.events import (
     GuestResumed,
     GuestSettled,
     LastPagesSent,
+    MemoryDigested,
     PagesMoved,
     PeerLost,
     PeerSaid,
@@ -50,6 +51,7 @@ from agent.source_states import (
     Consenting,
     Copying,
     Deciding,
+    Digesting,
     Done,
     Draining,
     Event,
@@ -74,6 +76,7 @@ from agent.source_states import (
 from agent.source_switch import (
     consent,
     consented,
+    digested,
     last_pages_sent,
     opened,
     received,
@@ -143,6 +146,8 @@ def step(state: State, event: Event, order: Migrate, here: Here, now: float) -> 
             return stood(switch, order, here, now)
         case SendingLast(), LastPagesSent():
             return last_pages_sent(state, event, order, here)
+        case Digesting(), MemoryDigested():
+            return digested(state, event, order)
         case Listing(), _ if (listed := listing(state, event, order, here, now)) is not None:
             return listed
         case AwaitingState(), PeerSaid(_, StateReceived(_, digest, verify_s)):

@@ -57,8 +57,8 @@ def pause(trip: Trip, order: Migrate, here: Here, now: float) -> Next:
 
 def listing(state: Listing, event: Event, order: Migrate, here: Here, now: float) -> Next | None:
     """S7: what is dirty already goes out of the target's memory, and S10 is over where no other
-    node has to let go of a disk, before the guest is paused. None: as in every state before the
-    consent.
+    node has to let go of a disk and nothing is compared, before the guest is paused. None: as in
+    every state before the consent.
     """
     match event:
         case MapDrawn(_, parts):
@@ -67,7 +67,7 @@ def listing(state: Listing, event: Event, order: Migrate, here: Here, now: float
         case PeerSaid(_, MissingTaken(reason=reason)) if not state.opening:
             if reason:
                 return _ready(replace(state, trip=_without(state.trip, reason)), order, here, now)
-            if here.has_files:
+            if here.has_files or order.verify is not Verify.OFF:
                 return _ready(state, order, here, now)
             opens = SayToPeer(order.attempt, OpenStorage(order.attempt, order.epoch))
             return replace(state, opening=True), (opens,)
@@ -139,7 +139,8 @@ def serve(state: Serving, event: Event, order: Migrate, here: Here, now: float) 
 
 def _served(state: Serving, record: RoundRecord, order: Migrate, here: Here) -> Next:
     trip = replace(state.trip, rounds=(*state.trip.rounds, record))
-    proven = order.verify is not Verify.OFF and order.travel.checked
+    # What was not compared at the switch has come since, and always with a checksum.
+    proven = order.verify is not Verify.OFF
     ended = replace(state.ended, verified=proven or None, rounds=trip.rounds)
     state = replace(state, trip=trip, ended=ended)
     after, actions = _leave(state, order)

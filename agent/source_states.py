@@ -11,6 +11,7 @@ from agent.events import (
     GuestResumed,
     GuestSettled,
     LastPagesSent,
+    MemoryDigested,
     PagesMoved,
     PeerLost,
     PeerSaid,
@@ -149,6 +150,15 @@ class SendingLast:
 
 
 @dataclass(frozen=True, slots=True)
+class Digesting:
+    """S9 of a post-copy that is verified: the late pages travel, and the digest is taken of all
+    that the target will not lack.
+    """
+
+    switch: Switch
+
+
+@dataclass(frozen=True, slots=True)
 class AwaitingState:
     """S9: the target gathers what was sent, and proves it."""
 
@@ -213,16 +223,19 @@ class Done:
     ended: Ended
 
 
-Switching = Pausing | Draining | SendingLast | AwaitingState | OpeningStorage | Consenting
+Switching = (
+    Pausing | Draining | SendingLast | Digesting | AwaitingState | OpeningStorage | Consenting
+)
 BeforeConsent = Connecting | Copying | Landing | Reconnecting | Ready | Listing | Switching
 AfterConsent = Deciding | Serving | Leaving
-OfTheEdge = Connected | Reconnected | RoundSent | LastPagesSent
+OfTheEdge = Connected | Reconnected | RoundSent | LastPagesSent | MemoryDigested
 State = BeforeConsent | AfterConsent | GivenUp | Done
 Event = (
     Connected
     | PagesMoved
     | RoundSent
     | LastPagesSent
+    | MemoryDigested
     | PeerSaid
     | PeerLost
     | CopyBroke
@@ -249,6 +262,7 @@ STEPS: Mapping[type[State], Step] = {
     Pausing: Step.PAUSE,
     Draining: Step.PAUSE,
     SendingLast: Step.LAST_PAGES,
+    Digesting: Step.LAST_PAGES,
     AwaitingState: Step.LAST_PAGES,
     OpeningStorage: Step.STORAGE,
     Consenting: Step.COMMIT,
@@ -336,6 +350,9 @@ _FORWARD = (
     ("Draining", "GuestSettled: post-copy", "OpeningStorage"),
     ("Draining", "GuestSettled: post-copy, its disks are open", "Deciding"),
     ("Draining", "GuestSettled: post-copy, its disks are open, no coordinator", "Consenting"),
+    ("Pausing", "GuestPaused: post-copy, to be verified", "Digesting"),
+    ("Draining", "GuestSettled: post-copy, to be verified", "Digesting"),
+    ("Digesting", "MemoryDigested", "AwaitingState"),
     ("Deciding", "Decided committed: post-copy", "Serving"),
     ("Serving", "PullServed", "Leaving"),
     ("Serving", "PullBroke: the target asks no more", "Leaving"),
@@ -350,6 +367,7 @@ _SWITCHING = (
     "Pausing",
     "Draining",
     "SendingLast",
+    "Digesting",
     "AwaitingState",
     "OpeningStorage",
     "Consenting",

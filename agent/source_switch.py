@@ -7,14 +7,15 @@ pages.
 
 from dataclasses import replace
 
-from agent.actions import Action, Note, SayToPeer, SendLastPages, Tell
-from agent.events import LastPagesSent
+from agent.actions import Action, DigestMemory, Note, SayToPeer, SendLastPages, Tell
+from agent.events import LastPagesSent, MemoryDigested
 from agent.moves import Here
 from agent.source_pull import late
 from agent.source_states import (
     AwaitingState,
     Consenting,
     Deciding,
+    Digesting,
     Next,
     OpeningStorage,
     SendingLast,
@@ -52,9 +53,11 @@ def stood(switch: Switch, order: Migrate, here: Here, now: float) -> Next:
 
 def _leave_behind(switch: Switch, order: Migrate, here: Here, told: Tell) -> Next:
     """S9 of a post-copy goes on beside all that follows: the commit comes before the pages, and the
-    target lets the guest go once it has both.
+    target lets the guest go once it has both. What is to be verified is so first, as in pre-copy.
     """
     sends = late(switch.trip, order)
+    if order.verify is not Verify.OFF:
+        return Digesting(switch), (sends, DigestMemory(order.attempt, order.verify), told)
     if switch.trip.opened:
         after, actions = consent(switch, order, here)
         return after, (*actions, sends, told)
@@ -77,8 +80,15 @@ def last_pages_sent(state: SendingLast, sent: LastPagesSent, order: Migrate, her
     return AwaitingState(switch), (ended, SayToPeer(order.attempt, device))
 
 
+def digested(state: Digesting, taken: MemoryDigested, order: Migrate) -> Next:
+    switch = replace(state.switch, digest=taken.digest, verify_s=taken.verify_s)
+    number = len(switch.trip.rounds)
+    device = DeviceState(order.attempt, order.vm, order.epoch, number, switch.steps, taken.digest)
+    return AwaitingState(switch), (SayToPeer(order.attempt, device),)
+
+
 def received(state: AwaitingState, verify_s: float, order: Migrate, here: Here, now: float) -> Next:
-    """The target has all pages, and they are what they were here."""
+    """The target has all pages that it is to have, and they are what they were here."""
     switch = state.switch
     verify_s += switch.verify_s
     last_pages = ("last pages", now - switch.part_s - verify_s)
@@ -132,7 +142,7 @@ def recounted(ended: Ended, switch: Switch, now: float) -> Ended:
     return replace(
         ended,
         parts=(*switch.parts, waited),
-        verified=True if switch.digest else None,
+        verified=True if switch.digest and not trip.post_copy else None,
         rounds=trip.rounds,
         stop_reason=trip.stop_reason,
         waited_s=trip.waited_s,

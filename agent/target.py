@@ -48,7 +48,7 @@ from agent.pull_words import (
     PunchPages,
 )
 from agent.resume_words import AwaitSource, CopyBroke, SourceReturned
-from agent.target_pull import awaits_late, pull, resumed, resuming, why_not_missing
+from agent.target_pull import awaits_late, compared, pull, resumed, resuming, why_not_missing
 from agent.target_states import (
     AwaitingSource,
     BeforePrepared,
@@ -161,9 +161,13 @@ def step(state: State, event: Event, order: Reserve, here: Here, now: float) -> 
             return after, (SayToPeer(order.attempt, MissingTaken(order.attempt, pages, reason)),)
         case ((Received() | Opening() | Prepared()), LateLanded(_, pages)) if awaits_late(state):
             return replace(state, missing=Missing(pages, has_late=True)), ()
-        case Digesting(), MemoryDigested(_, digest, verify_s):
+        case Received(Missing() as missing), PeerSaid(_, DeviceState(digest=digest)) if digest:
+            return compared(missing, order)
+        case Digesting(), LateLanded(_, pages) if awaits_late(state):
+            return compared(Missing(pages, has_late=True), order)
+        case Digesting(missing), MemoryDigested(_, digest, verify_s):
             said = StateReceived(order.attempt, digest, verify_s)
-            return Received(), (SayToPeer(order.attempt, said),)
+            return Received(missing), (SayToPeer(order.attempt, said),)
         case Received(missing), PeerSaid(_, OpenStorage()):
             return Opening(missing), (_open(order),)
         case Opening(missing), StorageDone():

@@ -6,7 +6,7 @@ source that is gone takes the missing pages along, and with them the VM, which i
 
 from dataclasses import replace
 
-from agent.actions import Action, Announce, CloseAttempt, SetHolds, Tell
+from agent.actions import Action, Announce, CloseAttempt, DigestMemory, SetHolds, Tell
 from agent.holds import released
 from agent.moves import DeadlinePassed, Here, VmLost
 from agent.pull_words import (
@@ -19,6 +19,7 @@ from agent.pull_words import (
     PullPages,
 )
 from agent.target_states import (
+    Digesting,
     Done,
     Event,
     Missing,
@@ -38,9 +39,15 @@ def why_not_missing(reason: str) -> str:
     return f"Missing pages cannot be served here: {reason}"
 
 
-def awaits_late(state: Received | Opening | Prepared) -> bool:
+def awaits_late(state: Digesting | Received | Opening | Prepared) -> bool:
     """Whether it waits for what the guest wrote after its missing pages were named."""
     return state.missing is not None and not state.missing.has_late
+
+
+def compared(missing: Missing, order: Reserve) -> Next:
+    """S9: the source has the digest of all that is not missing here."""
+    digests = DigestMemory(order.attempt, order.verify)
+    return Digesting(missing), (digests,) if missing.has_late else ()
 
 
 def resuming(

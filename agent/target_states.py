@@ -74,11 +74,6 @@ class Preparing:
 
 
 @dataclass(frozen=True, slots=True)
-class Digesting:
-    """S9: all is here; the digest of these pages shall prove it."""
-
-
-@dataclass(frozen=True, slots=True)
 class Missing:
     """So many pages do not come before the switch of a post-copy. `has_late`: what the guest wrote
     after they were named is here, or missing, too.
@@ -86,6 +81,15 @@ class Missing:
 
     pages: int
     has_late: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Digesting:
+    """S9: all is here, but for what is `missing`; the digest of these pages shall prove it. It is
+    taken once the late ones are among them.
+    """
+
+    missing: Missing | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -291,6 +295,7 @@ _FORWARD = (
     ("Resuming", "VmLost", "Done"),
     ("Receiving", "MissingCounted", "Received"),
     ("Receiving", "MissingCounted: they cannot be", "GivenUp"),
+    ("Received", "DeviceState: pages are missing, to be verified", "Digesting"),
     ("Resuming", "GuestResumed: pages are missing", "Pulling"),
     *(
         (was, on, "Done")

@@ -323,8 +323,8 @@ class Driver:
                 for side in (self._source, self._target):
                     if side.has(attempt):
                         side.say(attempt, message)
-            case actions.DigestMemory():
-                self._target.digest(action)
+            case actions.DigestMemory(attempt):
+                (self._source if self._source.has(attempt) else self._target).digest(action)
             case actions.OpenStorage():
                 self._target.open_storage(action)
             case actions.CloseStorage(vm):

@@ -311,13 +311,14 @@ class Target:
 
     def digest(self, order: DigestMemory) -> None:
         """Ends in MemoryDigested."""
-        self._spawn(self._digest(order, self._attempts[order.attempt].vm))
+        self._spawn(self._digest(order, self._attempts[order.attempt]))
 
-    async def _digest(self, order: DigestMemory, vm: Vm) -> None:
+    async def _digest(self, order: DigestMemory, incoming: Incoming) -> None:
+        vm, pulling = incoming.vm, incoming.pulling
         if vm.is_ending:
             return  # the core hears VmFailed
         began_s = boottime()
-        digest = await vm.digest(order.verify)
+        digest = await vm.digest(order.verify, None if pulling is None else pulling.missing())
         self._feed(MemoryDigested(order.attempt, digest, boottime() - began_s))
 
     def open_storage(self, order: OpenStorage) -> None:

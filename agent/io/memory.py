@@ -12,6 +12,7 @@ import xxhash
 
 from agent.guests import Pages
 from agent.io.mapping import HUGE_BYTES, mapped
+from agent.runs import PageMap, all_pages, runs_from_map
 from protocol.errors import NoMemory, Refused
 from protocol.io.kernel import memfd_create
 from protocol.names import PAGE_BYTES
@@ -153,13 +154,18 @@ class VmMemory:
         self.array[start // PAGE_BYTES : end // PAGE_BYTES : HUGE_BYTES // PAGE_BYTES, 0].max()
         _libc.madvise(self.address + start, end - start, _MADV_COLLAPSE)
 
-    def digest(self, sampled: bool) -> bytes:
-        """A hash of all pages, or of a sample; only of a paused VM does it say anything."""
-        hashed = xxhash.xxh3_128()
+    def digest(self, sampled: bool, missing: PageMap | None = None) -> bytes:
+        """A hash of all pages, or of a sample; only of a paused VM does it say anything. Of those
+        that are `missing` only the places count: to read one would make it, of zeros.
+        """
+        runs = all_pages(self.pages) if missing is None else runs_from_map(~missing)
+        hashed = xxhash.xxh3_128(np.array([runs.starts, runs.ends], "<i8").tobytes())
         stride = SAMPLE_EVERY_PAGES if sampled else 1
-        for start in range(0, self.pages, _HASHED_AT_ONCE_PAGES * stride):
-            end = start + _HASHED_AT_ONCE_PAGES * stride
-            hashed.update(np.ascontiguousarray(self.array[start:end:stride]).data)
+        at_once = _HASHED_AT_ONCE_PAGES * stride
+        for first, behind in zip(runs.starts.tolist(), runs.ends.tolist(), strict=True):
+            for start in range(first + -first % stride, behind, at_once):
+                pages = self.array[start : min(start + at_once, behind) : stride]
+                hashed.update(np.ascontiguousarray(pages).data)
         return hashed.digest()
 
     def close(self) -> None:

@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field, replace
 from functools import partial
 
-from agent.actions import Connect, SendLastPages, SendRound
+from agent.actions import Connect, DigestMemory, SendLastPages, SendRound
 from agent.events import Connected, Event, LastPagesSent, PagesMoved, PeerLost, RoundSent
 from agent.io import greeting, kept
 from agent.io.broken_off import BrokenOff, with_parts
@@ -287,6 +287,12 @@ class Source:
             return  # the core hears of that otherwise
         look = LastLook(order.round, going.dirty, vm.spec, going.named, order.most_pages)
         going.serving.send_late(look)
+
+    def digest(self, order: DigestMemory) -> None:
+        """After `send_late`. Ends in MemoryDigested or PeerLost."""
+        going = self._attempts[order.attempt]
+        if going.serving is not None:
+            going.job = self._spawn(going.serving.digest(order.verify))
 
     def serve(self, attempt: AttemptId) -> None:
         """Ends in PullServed, if the target lasts."""

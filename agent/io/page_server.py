@@ -21,7 +21,7 @@ from agent.io.memory import VmMemory
 from agent.io.pages import gather, room_for, zeros_of
 from agent.pacing import TokenBucket, batch_pages
 from agent.pull_order import PullOrder
-from agent.runs import NO_PAGES, Pages, batches
+from agent.runs import NO_PAGES, Pages, Runs, batches, union
 from protocol.errors import BadBatch, ClusterError
 from protocol.framing import FrameReader
 from protocol.messages import (
@@ -70,9 +70,9 @@ class PageServer:
         self._sock: socket.socket | None = None
         self._late: pulls.LatePages | None = None
 
-    def send_late(self, look: LastLook) -> None:
-        """At once, and on each later connection first of all; in a thread. Raises OSError if the
-        guest's writes cannot be found any more.
+    def send_late(self, look: LastLook) -> Runs:
+        """At once, and on each later connection first of all; in a thread. Returns all that the
+        target will lack. Raises OSError if the guest's writes cannot be found any more.
         """
         late = look.late()
         with self._turn:
@@ -80,6 +80,7 @@ class PageServer:
             if self._sock is not None:
                 with contextlib.suppress(OSError):  # who serves on it notices, and connects again
                     self._say_late(self._sock, late)
+        return union(look.named, late.absent)
 
     def serve(
         self, sock: socket.socket, stop: threading.Event, rate_bytes_per_s: int = 0

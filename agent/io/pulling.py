@@ -24,7 +24,7 @@ from agent.io.pull_wire import receive_into, tuned
 from agent.io.vm_here import Vm
 from agent.pull_words import LateLanded, MissingCounted, PullBroke, PullDone, PullJoined
 from agent.ranks import quantiles
-from agent.runs import Pages, Runs, runs_from_numbers
+from agent.runs import PageMap, Pages, Runs, runs_from_numbers
 from protocol.codec import encode_frame
 from protocol.errors import BadBatch, ClusterError
 from protocol.messages import Abandoned, Message, PagesComplete, PagesWanted
@@ -142,6 +142,11 @@ class Pulling:
         if self._has_begun:
             self._loop.call_soon(self._feed, PullJoined(self._attempt))
         self._run(self._receive, sock)
+
+    def missing(self) -> PageMap:
+        """The pages that are not here at this moment."""
+        with self._lock:
+            return self._missing.copy()
 
     def begin(self) -> None:
         """The VM is this node's: ask for all that is missing. Ends in PullDone."""

@@ -8,18 +8,18 @@ import threading
 from collections.abc import Callable, Iterable, Mapping
 
 from agent.actions import Connect
-from agent.events import Event
+from agent.events import Event, MemoryDigested, PeerLost
 from agent.io import greeting
+from agent.io.clock import boottime
 from agent.io.listing import LastLook
 from agent.io.page_server import Ending, PageServer
 from agent.io.pull_wire import tuned
 from agent.io.vm_here import Vm
 from agent.pull_words import PullBroke, PullJoined, PullServed
+from agent.runs import Runs
 from protocol.errors import ClusterError, PeerUnreachable
-from protocol.messages import (
-    PullGreeting,
-)
-from protocol.names import NetworkName
+from protocol.messages import PullGreeting
+from protocol.names import NetworkName, Verify
 
 CONNECT_WITHIN_S = 3.0
 AGAIN_S = 0.1
@@ -52,7 +52,7 @@ class Serving:
         self._first = asyncio.Event()
         self._sock: socket.socket | None = None
         self._why_not = "it was not tried yet"
-        self._look: asyncio.Future[None] | None = None
+        self._look: asyncio.Future[Runs] | None = None
         self._job = spawn(self._keep())
         self.round = 0
         """Under which number what is served is recorded."""
@@ -86,10 +86,25 @@ class Serving:
         self._vm.look = self._look = work
         work.add_done_callback(self._looked)
 
-    def _looked(self, work: asyncio.Future[None]) -> None:
+    def _looked(self, work: asyncio.Future[Runs]) -> None:
         """What cannot be told is never asked for: the target hears that nobody serves it."""
         if not work.cancelled() and work.exception() is not None and not self._stop.is_set():
             self._spawn(self.close())
+
+    async def digest(self, verify: Verify) -> None:
+        """Of what the target will not lack, once the late pages have told which that is."""
+        if self._look is None:
+            return  # the VM is gone, of which the core hears otherwise
+        try:
+            missing = await asyncio.shield(self._look)
+        except OSError as error:  # a worker that dies takes its page table along
+            why = f"the guest's writes cannot be found: {error.strerror}."
+            self._feed(PeerLost(self.attempt, why))
+            return
+        if not self._vm.is_ending:
+            began_s = boottime()
+            digest = await self._vm.digest(verify, missing.to_map(self._vm.spec.pages))
+            self._feed(MemoryDigested(self.attempt, digest, boottime() - began_s))
 
     async def close(self) -> None:
         """End the connection; nobody reads the VM's memory afterwards."""

@@ -9,6 +9,7 @@ from agent.io.memory import VmMemory
 from agent.io.vm import VmWorker
 from agent.io.vm_disk import DiskOfVm
 from agent.kept_image import Hashes
+from agent.runs import PageMap, Runs
 from protocol.names import Hold, Verify, VmSpec
 
 
@@ -35,7 +36,7 @@ class Vm:
     watches: set[Watch] = field(default_factory=set)
     """Who watches what the guest writes, and so uses what finds it."""
 
-    look: asyncio.Future[None] | None = None
+    look: asyncio.Future[Runs] | None = None
     """The last one at what the guest wrote, which its worker has to live to see."""
 
     is_ending: bool = False
@@ -72,11 +73,12 @@ class Vm:
         if not spawned.cancelled() and spawned.exception() is None:
             self.worker = spawned.result()
 
-    async def digest(self, verify: Verify) -> bytes:
-        """The hash of its pages, taken in a thread that keeps them."""
+    async def digest(self, verify: Verify, missing: PageMap | None = None) -> bytes:
+        """The hash of its pages but the `missing`, taken in a thread that keeps them."""
         assert self.memory is not None, "only a VM with memory is compared"
-        assert not self.lacks_pages, "what has not come cannot be hashed"
-        job = asyncio.create_task(asyncio.to_thread(self.memory.digest, verify is Verify.SAMPLED))
+        assert missing is not None or not self.lacks_pages, "what has not come cannot be hashed"
+        sampled = verify is Verify.SAMPLED
+        job = asyncio.create_task(asyncio.to_thread(self.memory.digest, sampled, missing))
         self.use(job)
         return await asyncio.shield(job)
 

@@ -67,12 +67,16 @@ def handing_over() -> World:
     return world
 
 
-def running_ahead() -> World:
+def running_ahead(verify: Verify = Verify.OFF) -> World:
     """A migration whose guest goes on at the target before all of its pages are there."""
     world = formed()
     world.left_pages = 4
-    ask(world, MigrateVm(VM, NODES[1], "post-copy:rounds=1", Verify.FULL))
+    ask(world, MigrateVm(VM, NODES[1], "post-copy:rounds=1", verify))
     return world
+
+
+def running_ahead_verified() -> World:
+    return running_ahead(Verify.FULL)
 
 
 def switching() -> World:
@@ -106,5 +110,6 @@ STORIES = (
     Story("hand-over", "a live migration from its request to its end", handing_over, _is_closed),
     Story("switch", "a live migration from the pause of its guest", switching, _is_closed),
     Story("post-copy", "a live migration of which pages follow", running_ahead, _is_closed),
+    Story("verified-post-copy", "the same, compared first", running_ahead_verified, _is_closed),
     Story("view-change", "the owner of a VM dies for good", losing_the_owner, _runs_again),
 )

@@ -30,7 +30,8 @@ class Road:
 PLAIN = Road()
 UNVERIFIED = Road(verify=Verify.OFF)
 SAMPLED = Road(verify=Verify.SAMPLED)
-PULLED = Road(POST_COPY)
+PULLED = Road(POST_COPY, Verify.OFF)
+PULLED_VERIFIED = Road(POST_COPY)
 BROKEN = Road(at=Step.FIRST_ROUND, first="network: reset")
 REFUSED = Road(at=Step.RESERVE, first="target: storage fails, 9 s")
 CANCELLED = Road(at=Step.FIRST_ROUND, first="operators: cancel")
@@ -43,6 +44,7 @@ ROADS: dict[str, dict[str, Road]] = {
         **dict.fromkeys(("Connecting", "Copying", "Landing", "Pausing", "SendingLast"), PLAIN),
         **dict.fromkeys(("AwaitingState", "OpeningStorage", "Deciding", "Leaving"), PLAIN),
         **dict.fromkeys(("Listing", "Serving"), PULLED),
+        "Digesting": PULLED_VERIFIED,
         "Reconnecting": BROKEN,
         "Ready": LEADERLESS,
         "Consenting": LEFT_ALONE,

@@ -364,7 +364,7 @@ class SimAgent:
     def _digest(self, action: actions.DigestMemory) -> None:
         streams = self.streams.get(action.attempt)
         if streams is not None and streams.worker.alive:
-            proof = digest(streams.worker, action.verify)
+            proof = digest(streams.worker, action.verify, self.pulls.missing(action.attempt))
             done = events.MemoryDigested(action.attempt, proof, 0.001)
             self.later(0.001, self.feed, done)
 

@@ -40,10 +40,12 @@ class Piece:
     pages: tuple[tuple[int, int], ...]
 
 
-def digest(worker: SimWorker, verify: Verify) -> bytes:
+def digest(worker: SimWorker, verify: Verify, missing: int = 0) -> bytes:
+    """Of its pages but the `missing`, which are bits."""
     if verify is Verify.OFF:
         return b""
-    return hashlib.blake2b(repr(worker.pages).encode(), digest_size=8).digest()
+    pages = [None if missing >> page & 1 else content for page, content in enumerate(worker.pages)]
+    return hashlib.blake2b(repr(pages).encode(), digest_size=8).digest()
 
 
 def protect(worker: SimWorker) -> int:

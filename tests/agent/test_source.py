@@ -21,6 +21,7 @@ from agent.events import (
     GuestResumed,
     GuestSettled,
     LastPagesSent,
+    MemoryDigested,
     PagesMoved,
     PeerLost,
     PeerSaid,
@@ -46,6 +47,7 @@ from agent.source_states import (
     Consenting,
     Copying,
     Deciding,
+    Digesting,
     Done,
     Draining,
     Event,
@@ -128,6 +130,7 @@ BEFORE_CONSENT: list[State] = [
     Pausing(SWITCH),
     Draining(SWITCH, 2),
     SendingLast(SWITCH),
+    Digesting(SHARED),
     AwaitingState(SWITCH),
     OpeningStorage(SWITCH),
     Consenting(SWITCH),
@@ -180,6 +183,7 @@ EVENTS: list[Event] = [
     RoundSent(A, ENOUGH),
     RoundSent(A, MUCH),
     LastPagesSent(A, LAST, b"d", 0.01),
+    MemoryDigested(A, b"d", 0.01),
     *(PeerSaid(A, message) for message in SAID),
     PeerLost(A, "reset"),
     CopyBroke(A, "reset"),
@@ -203,7 +207,7 @@ EVENTS: list[Event] = [
     Superseded(),
 ]
 
-EDGE = ("Connected", "Reconnected", "RoundSent", "LastPagesSent")
+EDGE = ("Connected", "Reconnected", "RoundSent", "LastPagesSent", "MemoryDigested")
 REFUSED = {
     *(
         (type(state).__name__, event)
@@ -220,6 +224,7 @@ REFUSED = {
     ("Reconnecting", "Reconnected"),
     ("Copying", "RoundSent"),
     ("SendingLast", "LastPagesSent"),
+    ("Digesting", "MemoryDigested"),
 }
 
 
@@ -228,7 +233,7 @@ def test_every_event_in_every_state_is_decided_or_refused_on_purpose() -> None:
     heres = [here(), here(linked=False), here(holds=Hold.ATTEMPT), here(limits=HASTY), with_files]
 
     moves, refused = set(), set()
-    for order in (ORDER, replace(ORDER, policy="post-copy")):
+    for order in (ORDER, replace(BLIND, policy="post-copy")):
         made, no = meet_all(
             STATES,
             EVENTS,

@@ -3,9 +3,18 @@ from typing import get_args
 
 import pytest
 
-from agent.actions import Action, CloseAttempt, DestroyVm, SayToPeer, SendLastPages, SetHolds, Tell
+from agent.actions import (
+    Action,
+    CloseAttempt,
+    DestroyVm,
+    DigestMemory,
+    SayToPeer,
+    SendLastPages,
+    SetHolds,
+    Tell,
+)
 from agent.config import Limits
-from agent.events import GuestPaused, PeerLost, PeerSaid, RoundSent, VmDestroyed
+from agent.events import GuestPaused, MemoryDigested, PeerLost, PeerSaid, RoundSent, VmDestroyed
 from agent.moves import DeadlinePassed, LeaderHeard, VmLost
 from agent.pull_words import (
     EndGuest,
@@ -19,12 +28,13 @@ from agent.pull_words import (
     ServePages,
     Superseded,
 )
-from agent.source import step
+from agent.source import DIFFERS, step
 from agent.source_pull import late
 from agent.source_states import (
     Copying,
     Deciding,
     Done,
+    GivenUp,
     Leaving,
     Listing,
     OpeningStorage,
@@ -35,12 +45,15 @@ from agent.source_states import (
 )
 from protocol.messages import (
     Consented,
+    DeviceState,
     Ended,
     MissingNamed,
     MissingPages,
     MissingTaken,
     OpenStorage,
+    Part,
     Progress,
+    StateReceived,
     StorageOpened,
 )
 from protocol.names import Hold, Step, Verify
@@ -58,7 +71,7 @@ from tests.agent.test_source import (
     A,
 )
 
-AFTER_ONE = replace(ORDER, policy="post-copy:rounds=1")
+AFTER_ONE = replace(ORDER, policy="post-copy:rounds=1", verify=Verify.OFF)
 EARLY = (MissingPages(A, 0, b"\x03"),)
 SERVING = Serving(ENDED_WELL, TRIP)
 TARGET_GONE: list[tuple[State, object]] = [
@@ -101,7 +114,7 @@ def test_a_post_copy_that_meets_no_trouble() -> None:
     assert actions[-2:] == (CloseAttempt(A), DestroyVm(VM, moved=True))
     state, actions = step(state, VmDestroyed(VM), AFTER_ONE, here(), 2.0)
     assert isinstance(state, Done)
-    assert state.ended.verified is True
+    assert state.ended.verified is None
 
 
 def test_a_disk_that_this_node_has_to_let_go_of_is_opened_while_the_guest_stands() -> None:
@@ -219,16 +232,40 @@ def test_a_target_that_had_all_before_the_commit_was_heard_here_is_not_served_ag
     assert actions[-1] == DestroyVm(VM, moved=True)
 
 
-@pytest.mark.parametrize("checked", [True, False])
-def test_what_no_checksum_covered_is_not_called_verified(checked: bool) -> None:
-    order = replace(ORDER, travel=replace(ORDER.travel, checked=checked))
-    state, _ = step(SERVING, PullServed(A, MUCH), order, here(), 2.0)
-    assert isinstance(state, Leaving)
-    assert state.ended.verified is (True if checked else None)
+def digest_told() -> State:
+    """A post-copy that is verified, until it waits for the digest of the target."""
+    taken = PeerSaid(A, MissingTaken(A, 2))
+    state, actions = step(Listing(LEAVING, 1.0), taken, ORDER, here(), 1.0)
+    assert actions == (SetHolds(VM, ORDER.epoch, Hold.ATTEMPT),), "S10 waits for the proof"
+    state, actions = step(state, GuestPaused(VM, 9, 0.001), ORDER, here(), 1.0)
+    assert actions[:-1] == (SendLate(A, 1, 0), DigestMemory(A, Verify.FULL))
+    state, actions = step(state, MemoryDigested(A, b"d", 0.25), ORDER, here(), 1.25)
+    assert actions == (SayToPeer(A, DeviceState(A, VM, ORDER.epoch, 1, 9, b"d")),)
+    return state
 
-    state, _ = step(SERVING, PullServed(A, MUCH), replace(order, verify=Verify.OFF), here(), 2.0)
-    assert isinstance(state, Leaving)
+
+def test_it_is_verified_once_the_digests_were_alike_and_the_rest_has_come() -> None:
+    state, _ = step(digest_told(), PeerSaid(A, StateReceived(A, b"d", 0.25)), ORDER, here(), 1.5)
+    state, _ = step(state, PeerSaid(A, StorageOpened(A)), ORDER, here(), 1.5)
+    state, _ = step(state, COMMITTED, ORDER, here(), 1.5)
+    assert isinstance(state, Serving)
     assert state.ended.verified is None
+    assert Part("verify", 0.5) in state.ended.parts
+
+    after, _ = step(state, PullServed(A, MUCH), ORDER, here(), 2.0)
+
+    assert isinstance(after, Leaving)
+    assert after.ended.verified is True
+
+
+def test_a_target_whose_pages_differ_does_not_get_the_guest() -> None:
+    other, held = PeerSaid(A, StateReceived(A, b"x", 0.25)), here(holds=Hold.ATTEMPT)
+
+    state, actions = step(digest_told(), other, ORDER, held, 1.5)
+
+    assert isinstance(state, GivenUp)
+    assert state.told.reason == DIFFERS
+    assert SetHolds(VM, ORDER.epoch, Hold.NONE) in actions
 
 
 def test_a_lost_conversation_does_not_end_the_service() -> None:

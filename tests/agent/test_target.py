@@ -125,6 +125,7 @@ STATES: list[State] = [
     Gathering(replace(DEVICE, digest=b"")),
     Preparing(UNCOMPARED, are_open=True),
     Preparing(replace(UNCOMPARED, round=2)),
+    *(Digesting(missing) for missing in (NAMED, KNOWN)),
     *(Received(missing) for missing in (NAMED, KNOWN)),
     *(Opening(missing) for missing in (NAMED, KNOWN)),
     *(Prepared(missing=missing) for missing in (NAMED, KNOWN)),
@@ -229,7 +230,7 @@ def test_every_event_in_every_state_is_decided_or_refused_on_purpose() -> None:
 
     assert refused == REFUSED
     said = {"DeviceState", "MissingNamed", "MissingPages", "OpenStorage", "StorageOpened"}
-    assert moves == declared(MOVES, said) - IN_TURN
+    assert moves == declared(MOVES, said) - IN_TURN | TWICE
     assert {type(event) for event in EVENTS} == set(get_args(Event)), "a new event needs a row"
     assert {type(state) for state in STATES} == set(get_args(State)), "a new state needs a row"
 
@@ -239,6 +240,9 @@ HASTY = Limits(resume_grace_s=0.0)
 
 IN_TURN = {("Receiving", said, "GivenUp") for said in ("MissingPages", "MissingNamed")}
 """Told while pages come, it changes no state."""
+
+TWICE = {("Received", "DeviceState", "GivenUp")}
+"""Where no page is missing it has been told before."""
 
 
 def test_the_picture_shows_every_state() -> None:

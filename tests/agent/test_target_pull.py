@@ -14,6 +14,7 @@ from agent.actions import (
 from agent.config import Limits
 from agent.events import (
     GuestResumed,
+    MemoryDigested,
     PeerLost,
     PeerSaid,
     StorageDone,
@@ -52,11 +53,12 @@ from protocol.messages import (
     MissingPages,
     MissingTaken,
     OpenStorage,
+    StateReceived,
     StorageOpened,
 )
 from protocol.names import Epoch, Hold
 from tests.agent.ground import VM, here
-from tests.agent.test_target import CAME, COMMITTED, NAMED, ORDER, A, E
+from tests.agent.test_target import CAME, COMMITTED, DEVICE, NAMED, ORDER, A, E
 
 PULLING = Pulling(CAME, Epoch(5), Pull(60))
 BROKEN = replace(PULLING, pull=Pull(7, broken_s=1.0))
@@ -117,6 +119,21 @@ def test_what_is_late_may_come_before_the_disks_are_open(place: type[State]) -> 
     state, actions = step(place(NAMED), LateLanded(A, 63), ORDER, here(), 1.0)  # type: ignore[call-arg]
 
     assert (state, actions) == (place(Missing(63, has_late=True)), ())  # type: ignore[call-arg]
+
+
+@pytest.mark.parametrize("is_late_first", [True, False])
+def test_the_digest_is_taken_when_the_late_pages_are_there(is_late_first: bool) -> None:
+    late, device = LateLanded(A, 63), PeerSaid(A, DEVICE)
+    first, second = (late, device) if is_late_first else (device, late)
+
+    state, actions = step(Received(NAMED), first, ORDER, here(), 1.0)
+    assert actions == ()
+    state, actions = step(state, second, ORDER, here(), 1.0)
+    assert actions == (deeds.DigestMemory(A, ORDER.verify),)
+    state, actions = step(state, MemoryDigested(A, b"d", 0.5), ORDER, here(), 1.5)
+
+    assert actions == (SayToPeer(A, StateReceived(A, b"d", 0.5)),)
+    assert state == Received(Missing(63, has_late=True))
 
 
 def test_a_place_whose_pages_could_not_be_taken_out_is_given_back_before_the_pause() -> None:

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from agent.source import DIFFERS
 from lab.cluster import Cluster, Data, until
 from lab.evidence import running_on
 from lab.launching import Programs
@@ -15,10 +16,11 @@ from tests.live.cluster import FAILOVER_S, live_cluster
 AFTER_ONE_ROUND = "post-copy:rounds=1"
 WAVE = "wave:rate=60MB/s"
 CUTTING = Programs(agent=(sys.executable, "-m", "tests.live.pull_cutting_agent"))
+FORGETFUL = Programs(agent=(sys.executable, "-m", "tests.live.forgetful_agent"))
 
 
 async def asked(cluster: Cluster, vm: str, to: str, **travel: object) -> int:
-    body = {"to": to, "policy": AFTER_ONE_ROUND, "verify": "full", "downtime": "1ms", **travel}
+    body = {"to": to, "policy": AFTER_ONE_ROUND, "downtime": "1ms", **travel}
     return int((await cluster.api.post(f"/vms/{vm}/migrate", body))["attempt"])
 
 
@@ -41,7 +43,7 @@ async def test_a_guest_that_runs_before_its_pages_came_finds_all_of_them(
         record = await cluster.ended(await asked(cluster, "sql01", "node2"))
 
         after = await cluster.online("sql01", before["steps"])
-        assert (record["outcome"], record["verified"]) == ("completed", True), record
+        assert (record["outcome"], record["verified"]) == ("completed", None), record
         assert (after["node"], after["epoch"]) == ("node2", before["epoch"] + 1)
         first, pulled = record["rounds"]
         assert first["pages"] + first["left_pages"] == 128 * 256
@@ -49,21 +51,38 @@ async def test_a_guest_that_runs_before_its_pages_came_finds_all_of_them(
         assert set(record["blackout"]) - {"last pages"} == {"pause", "commit", "resume"}
 
         # Its memory is whole: it goes on, by itself, and it can be moved again.
-        record = await cluster.ended(await cluster.migrate("sql01", "node3", "full"))
+        record = await cluster.ended(await asked(cluster, "sql01", "node3", verify="full"))
         assert (record["outcome"], record["verified"]) == ("completed", True), record
+        assert {"S14", "verify"} <= {*record["steps"], *record["blackout"]}
+        await cluster.online("sql01", after["steps"])
         assert running_on(cluster.lab, "sql01") == ["node3"]
 
 
-async def test_a_connection_that_is_cut_in_the_middle_goes_on_over_the_next_network(
+async def test_a_written_page_that_was_never_sent_again_is_found_before_the_commit(
     tmp_path: Path, story: list[Path]
 ) -> None:
-    async with live_cluster(2, tmp_path, story, CUTTING) as cluster:
-        before = await cluster.create("sql01", "128MiB", "node1", WAVE)
+    async with live_cluster(2, tmp_path, story, FORGETFUL) as cluster:
+        before = await cluster.create("sql01", "32MiB", "node1", WAVE)
+        number = await asked(cluster, "sql01", "node2", verify="full", rate="100MB/s")
 
-        record = await cluster.ended(await asked(cluster, "sql01", "node2", rate="50MB/s"))
+        record = await cluster.ended(number)
+
+        assert (record["outcome"], record["reason"]) == ("failed", DIFFERS), record
+        assert (await cluster.online("sql01", before["steps"]))["node"] == "node1"
+
+
+@pytest.mark.parametrize(("verify", "verified"), [("off", None), ("full", True)])
+async def test_a_connection_that_is_cut_in_the_middle_goes_on_over_the_next_network(
+    tmp_path: Path, story: list[Path], verify: str, verified: bool | None
+) -> None:
+    async with live_cluster(2, tmp_path, story, CUTTING) as cluster:
+        before = await cluster.create("sql01", "64MiB", "node1", WAVE)
+        number = await asked(cluster, "sql01", "node2", verify=verify, rate="50MB/s")
+
+        record = await cluster.ended(number)
 
         after = await cluster.online("sql01", before["steps"])
-        assert (record["outcome"], record["verified"]) == ("completed", True), record
+        assert (record["outcome"], record["verified"]) == ("completed", verified), record
         assert (after["node"], after["epoch"]) == ("node2", before["epoch"] + 1)
         first, pulled = record["rounds"]
         assert first["dirty_pages_at_end"] > 256

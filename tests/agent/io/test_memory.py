@@ -105,6 +105,22 @@ def test_the_digests_of_equal_memories_are_equal(memory: VmMemory) -> None:
     other.close()
 
 
+@pytest.mark.parametrize("sampled", [False, True])
+def test_a_digest_does_not_read_what_is_missing_and_knows_where_that_is(sampled: bool) -> None:
+    memory = VmMemory.create("holes", MEMORY_BYTES)
+    missing, there = np.ones(memory.pages, np.bool_), SAMPLE_EVERY_PAGES
+    missing[there - 1 : there + 1] = False
+    before = memory.digest(sampled, missing)
+    assert os.fstat(memory.fd).st_blocks * 512 <= 2 * PAGE_BYTES
+    assert memory.digest(sampled, np.roll(missing, there)) != before, "the same zeros elsewhere"
+
+    memory.array[[0, there + 1], 9] = 1
+    assert memory.digest(sampled, missing) == before
+    memory.array[there, 9] = 1
+    assert memory.digest(sampled, missing) != before
+    memory.close()
+
+
 def test_closed_memory_is_given_back_even_while_somebody_has_a_view_of_it() -> None:
     memory = VmMemory.create("test", MEMORY_BYTES)
     memory.populate()

@@ -1,0 +1,30 @@
+"""An agent that never learns that its guests write their registers, which lie in page 0."""
+
+import sys
+
+from agent.__main__ import main
+from agent.io.outgoing import Source
+from agent.io.sparing import SparingTracker
+from agent.io.tracker import DirtyTracker
+from agent.io.vm import VmWorker
+from agent.runs import Runs, all_pages, minus
+
+
+class ForgetfulTracker(SparingTracker):
+    def collect(self) -> Runs:
+        return minus(super().collect(), all_pages(1))
+
+    def look(self) -> Runs:
+        return minus(super().look(), all_pages(1))
+
+    def take(self, among: Runs) -> Runs:
+        return minus(super().take(among), all_pages(1))
+
+
+class ForgetfulSource(Source):
+    def _tracker(self, worker: VmWorker) -> DirtyTracker:
+        return ForgetfulTracker(worker.tracker(), worker.memory.pages)
+
+
+if __name__ == "__main__":
+    sys.exit(main(ForgetfulSource))
