@@ -33,6 +33,31 @@ class Stat:
     session: int
 
 
+@dataclass(frozen=True, slots=True)
+class Ticks:
+    """Clock ticks of all processors since boot: those in which they worked, and those in which they
+    wanted to and the host of this machine ran something else (proc_stat(5)).
+    """
+
+    worked: int
+    stolen: int
+
+    @classmethod
+    def of(cls, text: str) -> "Ticks":
+        """From what /proc/stat says."""
+        user, nice, system, _idle, _iowait, irq, softirq, steal = map(int, text.split()[1:9])
+        return cls(user + nice + system + irq + softirq, steal)
+
+    def stolen_since(self, before: "Ticks") -> float:
+        """Of the time that was wanted in between, the share that the host kept: 0 to 1."""
+        stolen = self.stolen - before.stolen
+        return stolen / max(1, stolen + self.worked - before.worked)
+
+
+def ticks() -> Ticks:
+    return Ticks.of(Path("/proc/stat").read_text(encoding="ascii"))
+
+
 def stat(pid: int) -> Stat | None:
     """What the kernel knows of `pid`; None if it is gone."""
     try:

@@ -4,7 +4,7 @@ import contextlib
 import statistics
 from collections.abc import Callable
 from contextlib import closing
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +18,7 @@ from lab.bench.qemu import migrated
 from lab.bench.qemu_guests import Qemu
 from lab.bench.qemu_words import QemuMove
 from lab.errors import LabError
+from lab.procfs import ticks
 from protocol.names import Fill
 
 SEED = 7
@@ -149,13 +150,15 @@ async def _measure(
     """What has worked before may fail once; it is told, and tried again."""
     for _ in range(2):
         try:
+            before = ticks()
             if found.case.qemu is None:
-                found.runs.append(await ground.migrated(found.case))
+                run = await ground.migrated(found.case)
             elif yardstick is None:
                 raise NotAvailable(result.remarks[-1])
             else:
                 await ground.clear()
-                found.runs.append(await yardstick.migrated(found.case))
+                run = await yardstick.migrated(found.case)
+            found.runs.append(replace(run, stolen_share=ticks().stolen_since(before)))
             return
         except NotAvailable as error:
             found.failures.append(str(error))

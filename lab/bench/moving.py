@@ -42,7 +42,8 @@ class Measured:
 
     `total_s`: from the moment the target's memory is there to that in which the guest has all of it
     there and runs; `prepare_s` comes before, `clean_s` behind. `gap_s`: as the guest's beats tell.
-    `flush_s`: what the disk took for as much as a commit writes, right afterwards.
+    `flush_s`: what the disk took for as much as a commit writes, right afterwards. `stolen_share`:
+    of the processor time that this machine wanted meanwhile, what its host did not give.
     """
 
     total_s: float
@@ -60,6 +61,7 @@ class Measured:
     verified: bool | None = None
     reason: str = ""
     flush_s: float = 0.0
+    stolen_share: float = 0.0
 
     @property
     def whole_s(self) -> float:

@@ -39,13 +39,15 @@ COLUMNS: tuple[tuple[str, Figure, float], ...] = (
     ("blackout, ms", lambda run: run.blackout_s, 1e3),
     ("guest's gap, ms", lambda run: run.gap_s, 1e3),
     ("CPU s/GiB", lambda run: run.cpu_s_per_gib, 1.0),
+    ("stolen, %", lambda run: run.stolen_share, 100.0),
 )
 WITH_SPREAD = ("total, s", "blackout, ms", "guest's gap, ms")
 CAPTION = (
     "Median (least to most). total: from the moment the target's memory is there until the guest"
     " has all of it and runs; beside the first: of the same round; blackout: as the program that"
     " migrates tells it; guest's gap: from the last write on the source to the first on the target,"
-    " QEMU's with a beat of 5 ms in it."
+    " QEMU's with a beat of 5 ms in it; stolen: processor time that this machine wanted and its"
+    " host did not give."
 )
 
 

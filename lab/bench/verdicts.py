@@ -159,14 +159,16 @@ def _gaps(ours: Runs, theirs: Runs) -> list[float]:
 
 
 def _parts(book: Book, name: str) -> list[str]:
-    """Each part of a blackout with a spread of its own, and the whole."""
+    """Each part of a blackout with a spread of its own, the whole, and what the host took."""
     if book.lacks(name):
         return []
     found = book.by_name[name]
     spreads = {"whole": found.spread(lambda run: run.blackout_s)}
     for words, key in PARTS:
         spreads[words] = Spread.of(run.parts.get(key, 0.0) for run in found.runs)
-    return [f"{words}: {one.times(1e3)} ms" for words, one in spreads.items() if one is not None]
+    told = [f"{words}: {one.times(1e3)} ms" for words, one in spreads.items() if one is not None]
+    stolen = Spread.of(run.stolen_share for run in found.runs)
+    return [*told, f"stolen by the host: {stolen.times(100)} %"]
 
 
 def post_copy_rows(book: Book) -> list[Row]:

@@ -5,6 +5,7 @@ from dataclasses import replace
 
 from lab.procfs import (
     Process,
+    Ticks,
     boot_id,
     family,
     machine_memory_bytes,
@@ -12,6 +13,7 @@ from lab.procfs import (
     runs,
     send,
     stat,
+    ticks,
 )
 
 
@@ -24,6 +26,15 @@ def me() -> Process:
 def test_a_process_is_known_by_pid_and_start_time() -> None:
     assert runs(me())
     assert not runs(replace(me(), start_time=me().start_time - 1))
+
+
+def test_what_the_host_took_is_a_share_of_what_was_wanted_and_not_of_idle_time() -> None:
+    before = Ticks.of("cpu  100 0 50 1000 7 0 10 40 0 0\ncpu0 1 2 3 4 5 6 7 8 9 10")
+    after = Ticks.of("cpu  120 1 55 9000 99 1 13 50 0 0\ncpu0 1 2 3 4 5 6 7 8 9 10")
+
+    assert after.stolen_since(before) == 10 / (30 + 10)
+    assert before.stolen_since(before) == 0
+    assert ticks().worked > 0
 
 
 def test_a_signal_never_reaches_a_later_process_of_the_same_pid() -> None:
