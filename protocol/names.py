@@ -243,6 +243,11 @@ class VmSpec:
         return self.memory_bytes // PAGE_BYTES
 
     @property
+    def stays_empty(self) -> bool:
+        """Whether nothing is ever written into its memory once it has started anew."""
+        return self.workload.name == "idle" and self.fill is Fill.ZERO
+
+    @property
     def volumes(self) -> tuple[VolumeName, ...]:
         """All volumes that it needs, each once."""
         named = (self.home, *(disk.volume for disk in self.disks))

@@ -33,7 +33,7 @@ from agent.io.warm import WarmParent
 from agent.io.worker import WorkerOrder
 from agent.save_words import StateNotWritten, StateWritten
 from protocol.errors import ClusterError
-from protocol.names import Epoch, Fill, Hold, VmName, VmSpec
+from protocol.names import Epoch, Hold, VmName, VmSpec
 from protocol.workload import DISK_WORKLOADS, disk_bytes
 
 T = TypeVar("T")
@@ -106,7 +106,7 @@ class Vms:
             await self.open_disk(name, vm, epoch, boot=boot)
             await self._kept.drop(name)
         memory = vm.memory = await self._memory(name, vm)
-        if not (boot and vm.spec.workload.name == "idle" and vm.spec.fill is Fill.ZERO):
+        if not (boot and vm.spec.stays_empty):
             await self._in_thread(vm, memory.populate, lambda _done_bytes: not vm.is_ending)
         if is_saved:
             reading = self._storage.restore(Standing(name, epoch, vm.spec, memory, vm.is_wanted))

@@ -7,7 +7,6 @@ on one route, which is a receiver, a network and a sender.
 import asyncio
 import contextlib
 import itertools
-import math
 import sys
 import time
 from collections.abc import Callable, Sequence
@@ -16,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from agent.io.memory import available_bytes
+from lab.bench.figures import rank
 from lab.cluster import Cluster, Data, running, topology_of
 from lab.errors import LabError
 from lab.evidence import boottime
@@ -183,7 +183,3 @@ def gaps_of(logs: Path, from_s: float, to_s: float) -> list[float]:
     if not found:
         raise LabError("no heartbeat was written down")
     return found
-
-
-def rank(ordered: Sequence[float], share: float) -> float:
-    return ordered[min(len(ordered) - 1, math.ceil(share * len(ordered)) - 1)]

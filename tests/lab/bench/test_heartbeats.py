@@ -3,7 +3,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.bench.heartbeats import Beats, Load, gaps_of, rank
+from lab.bench.heartbeats import Beats, Load, gaps_of
 from lab.errors import LabError
 
 BEATS = Beats(Load(60.0, (1 << 30,)), 60.0, 9, 9 << 30, 4000, 0.25, 0.30, 0.9, (), 0)
@@ -24,11 +24,6 @@ def test_without_any_heartbeat_there_is_no_verdict(tmp_path: Path) -> None:
     (tmp_path / "node1.log").write_text("")
     with pytest.raises(LabError, match="no heartbeat"):
         gaps_of(tmp_path, 0.0, 1.0)
-
-
-@pytest.mark.parametrize(("share", "value"), [(0.5, 500), (0.999, 999), (1.0, 1000)])
-def test_a_rank_is_the_value_that_so_many_do_not_exceed(share: float, value: int) -> None:
-    assert rank(list(range(1, 1001)), share) == value
 
 
 def test_heartbeats_suffer_from_long_gaps_and_from_whatever_is_down() -> None:
