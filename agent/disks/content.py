@@ -23,6 +23,11 @@ class Content:
     def is_ours(self) -> bool:
         return self.kind is DiskContent.OURS
 
+    @property
+    def is_spent(self) -> bool:
+        """Whether nobody has to agree to lose it: who owns a disk finds no witness in use there."""
+        return self.kind is DiskContent.WITNESS
+
 
 def why_unfit(block_bytes: int, blocks: int) -> str:
     """Why no volume can lie on a disk with blocks of `block_bytes` that has room for `blocks` of
@@ -37,11 +42,11 @@ def content_in(head: bytes, tail: bytes, blocks: int) -> Content:
     """`head` is the first `HEAD_BLOCKS` blocks of the file system, `tail` the last of `blocks`."""
     if not any(head) and not any(tail):
         return Content(DiskContent.BLANK)
-    if is_witness(head):
-        return Content(DiskContent.WITNESS)
     try:
         superblock = read_superblock(head, blocks)
     except ForeignContent as error:
+        if is_witness(head):  # only now: a volume leaves a record between its superblocks
+            return Content(DiskContent.WITNESS)
         return Content(DiskContent.FOREIGN, reason=error.sentence)
     except NotMountable as error:
         return Content(DiskContent.DAMAGED, reason=error.sentence)

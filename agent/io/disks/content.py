@@ -38,5 +38,5 @@ async def format_disk(device: BlockDevice, label: str, epoch: Epoch, force: bool
         raise NotMountable(unfit)
     head = await read_blocks(device, 0, HEAD_BLOCKS)
     new = uuid.uuid4().bytes
-    made = format_volume(head, blocks, new, label, int(epoch), force)
+    made = format_volume(head, blocks, new, label, int(epoch), force or content.is_spent)
     await carry_out(device, made)

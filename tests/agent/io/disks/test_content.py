@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 import pytest
 
+from agent.disks.witness_area import sealed, slot_at
 from agent.io.disks.content import content_of, format_disk
 from agent.io.disks.mount import Mount
 from agent.volumes.errors import ForeignContent, MediumError, NotMountable
@@ -95,6 +96,19 @@ async def test_what_a_stranger_wrote_is_overwritten_only_by_force() -> None:
     assert disk.content == before
     await format_disk(disk, "mine", Epoch(1), force=True)
     assert (await content_of(disk)).is_ours
+
+
+async def test_a_witness_of_before_needs_no_force_and_is_none_afterwards() -> None:
+    disk = Memory(512)
+    for version in (0, 1):
+        slot, at = sealed(version, b"a record"), slot_at(version)
+        disk.content[at : at + len(slot)] = slot
+
+    await format_disk(disk, "mine", Epoch(1), force=False)
+
+    assert (await content_of(disk)).is_ours
+    with pytest.raises(ForeignContent, match="'mine' already"):
+        await format_disk(disk, "other", Epoch(2), force=False)
 
 
 async def test_asked_twice_it_formats_once() -> None:
