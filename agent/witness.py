@@ -169,11 +169,11 @@ class Carrier:
 
     def status(self, now: float) -> WitnessStatus | None:
         """How this node finds the witness, for reports; None where there is none."""
-        if self._votes is None or self.witness is None:
+        if (votes := self._votes) is None or self.witness is None:
             return None
         record = None if self._seen is None else self._seen.record
-        index, view = (0, ViewNumber(0)) if record is None else (record.index, record.view)
-        return WitnessStatus(self._votes.index, self._state(now), index, view)
+        newest = (0, ViewNumber(0)) if record is None else (record.index, record.view)
+        return WitnessStatus(votes.index, self._state(now), *newest, votes.witness != self.witness)
 
     def _state(self, now: float) -> WitnessState:
         assert self._votes is not None

@@ -144,6 +144,17 @@ def _as_witness(row: DiskRow) -> DiskRow:
     )
 
 
+def is_released(scene: Scene) -> bool:
+    """Whether no member has to do with a witness of before any more. Who releases one writes to it,
+    and for that takes the disk from whoever has it.
+    """
+    held, members = scene.held, disks.members(scene)
+    if held is None or len(members) < len(held.members):
+        return False
+    said = [agent.witness for agent in members if agent.witness is not None]
+    return not any(status.is_former or status.index < held.votes.index for status in said)
+
+
 def unsettled(scene: Scene) -> list[DiskId]:
     """The disks whose row says something else than the votes do."""
     wanted, rows = named(scene), scene.book.disks
@@ -157,8 +168,8 @@ def unsettled(scene: Scene) -> list[DiskId]:
 
 @dataclass(frozen=True, slots=True)
 class Settle:
-    """The witness's disk has a row from when a node sees it; when the votes name it no more, and a
-    view without it holds, it goes to Available Storage.
+    """The witness's disk has a row from when a node sees it; when the votes name it no more, a view
+    without it holds and its holder has released it, it goes to Available Storage.
     """
 
     disk: DiskId
@@ -171,7 +182,7 @@ class Settle:
             status = next(iter(disks.seen_by(scene, self.disk).values()))
             row = disks.new_row(scene, status, DiskRole.WITNESS)
             note = chronicle.disk_is_witness(row.name)
-        elif row.role is DiskRole.WITNESS:
+        elif row.role is DiskRole.WITNESS and is_released(scene):
             row = replace(row, role=DiskRole.AVAILABLE, epoch=Epoch(row.epoch + 1))
             note = chronicle.disk_was_witness(row.name)
         elif row.role is DiskRole.AVAILABLE:

@@ -62,12 +62,14 @@ class WitnessStatus:
     """How a node finds the witness of vote configuration `index`.
 
     `newest_index` and `newest_view` are what the witness itself remembers (0: nothing).
+    `is_former`: all that is of the witness before, which the node has still to release.
     """
 
     index: int
     state: WitnessState
     newest_index: int = 0
     newest_view: ViewNumber = ViewNumber(0)
+    is_former: bool = False
 
 
 @dataclass(frozen=True, slots=True)

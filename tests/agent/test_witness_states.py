@@ -4,6 +4,7 @@ from agent.actions import ReadWitness, WriteWitness
 from agent.events import WitnessFailed, WitnessWritten
 from agent.lease import NEVER
 from agent.witness_record import NOBODY, usable_s
+from protocol.messages import WitnessStatus
 from protocol.names import (
     Timing,
     Witness,
@@ -172,11 +173,13 @@ def test_a_witness_in_the_place_of_another_is_vouched_for_by_itself() -> None:
     near = around(spent_until_s=102.0)
     assert it.writes(near).witness == SHARE
     assert not it.it.vouches_for(changed)
+    assert it.it.status(101.0) == WitnessStatus(2, WitnessState.HELD, 2, changed.number, True)
     it.due(it.it.next_s, near)
     assert it.writes(near).record.holder == NOBODY
 
     it.reads(0, None)
     assert it.writes().witness == other
+    assert it.it.status(102.0) == WitnessStatus(2, WitnessState.HELD, 2, changed.number, False)
     assert it.it.vouches_for(changed)
 
 

@@ -153,7 +153,7 @@ class Scripted:
     def status(self) -> WitnessStatus | None:
         votes = self.votes
         index = max(self.asked_for, 0 if votes is None or votes.witness is None else votes.index)
-        if not index:
+        if not index or (votes is not None and index < votes.index):
             return None
         at = self.witness
         if at is None:

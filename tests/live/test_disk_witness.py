@@ -93,8 +93,8 @@ async def test_a_disk_becomes_the_witness_and_comes_back(tmp_path: Path, story: 
         witness = {"kind": "Disk", "path": storage["name"]}
         await put_quorum(cluster, mode="NodeAndDiskMajority", witness=witness)
         assert (await held(cluster))["name"] == storage["name"]
-        assert (await disk(cluster, "Witness"))["id"] == storage["id"]
         back = await disk(cluster, "Available Storage")
+        assert (await disk(cluster, "Witness"))["id"] == storage["id"]
         assert back["id"] != storage["id"], "the witness before"
 
         await put_quorum(cluster, mode="NodeMajority")
@@ -108,7 +108,7 @@ async def test_a_disk_becomes_the_witness_and_comes_back(tmp_path: Path, story: 
             "a disk is not in Available Storage, with its keys on all paths", all_back, FAILOVER_S
         )
         await cluster.api.patch("/cluster/properties", {"EnableSharedVolumes": 1})
-        await cluster.api.post("/volumes", {"disk": storage["id"]})
+        await cluster.api.post("/volumes", {"disk": back["id"]})  # it has a witness's records
 
         async def usable() -> Data | None:
             (volume,) = await cluster.api.get("/volumes")

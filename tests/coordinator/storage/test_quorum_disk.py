@@ -17,8 +17,8 @@ from coordinator.requests import (
     SetQuorum,
 )
 from protocol.disks import WITNESS_BYTES_MIN, DiskContent, DiskId, DiskRole
-from protocol.messages import UseDisks
-from protocol.names import NodeName, QuorumMode, Witness, WitnessKind
+from protocol.messages import UseDisks, WitnessStatus
+from protocol.names import NodeName, QuorumMode, Witness, WitnessKind, WitnessState
 from tests.coordinator.agent import Register
 from tests.coordinator.driver import World
 from tests.coordinator.ground import TIMING
@@ -105,6 +105,24 @@ def test_with_another_mode_it_is_in_available_storage_again() -> None:
     assert owner_of(world, first) in "abc"
     assert used(world, "a") == set(san.luns)
     assert 9091 in world.events()
+
+
+@pytest.mark.parametrize("has_heard", [True, False])
+def test_it_stays_the_witness_until_its_holder_has_released_it(
+    has_heard: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    world, _, first = started()
+    index = world.row("view")["votes"]["index"] + has_heard
+    holds = WitnessStatus(index, WitnessState.HELD, is_former=has_heard)
+    assert isinstance(world.ask(SetQuorum(QuorumMode.NODE_MAJORITY, None)), Accepted)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(world["b"], "status", lambda: holds)
+        world.after(10)
+        assert disk_row(world, first)["role"] == DiskRole.WITNESS.value
+    world.after(10)
+
+    assert disk_row(world, first)["role"] == DiskRole.AVAILABLE.value
 
 
 def test_a_disk_that_is_not_in_the_cluster_gets_a_row_when_it_is_the_witness() -> None:
