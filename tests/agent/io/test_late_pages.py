@@ -8,10 +8,13 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
+import pytest
 
 from agent import pulls
+from agent.actions import DigestMemory
 from agent.events import (
     GuestPaused,
+    MemoryDigested,
 )
 from agent.io.tracker import DirtyTracker
 from agent.pull_words import (
@@ -19,9 +22,9 @@ from agent.pull_words import (
     PullBroke,
     SendLate,
 )
-from agent.runs import Runs, no_runs
+from agent.runs import Runs, all_pages, no_runs, union
 from protocol.codec import encode_frame
-from protocol.names import Hold, Workload
+from protocol.names import Hold, Verify, Workload
 from tests.agent.io.machine import (
     PATIENCE_S,
     VM,
@@ -96,6 +99,32 @@ async def test_a_guest_is_held_at_pages_of_which_none_was_named_before_the_pause
         here.source.send_late(SendLate(A, 1, 0))
         assert (await there.heard(LateLanded)).pages >= unsent.pages - 1
 
+        await resumed(here, there)
+        await pulled_whole(there)
+
+
+@needs_kernel
+@pytest.mark.parametrize("verify", [Verify.FULL, Verify.SAMPLED])
+async def test_both_ends_leave_out_of_their_digests_what_is_late_and_did_not_travel(
+    tmp_path: Path, verify: Verify
+) -> None:
+    async with machines(tmp_path) as (here, there):
+        await copied(here, there)
+        dirty = here.source._attempts[A].dirty
+        assert dirty is not None
+        unsent, dirty.left = dirty.left, no_runs()
+        await named(here, there)
+        dirty.left = union(unsent, all_pages(2))
+        here.vms.set_holds(VM, E, Hold.ATTEMPT)
+        await here.heard(GuestPaused)
+        here.source.send_late(SendLate(A, 1, 0))
+        here.source.digest(DigestMemory(A, verify))
+        assert (await there.heard(LateLanded)).pages > 0
+
+        there.target.digest(DigestMemory(A, verify))
+
+        ours, theirs = await here.heard(MemoryDigested), await there.heard(MemoryDigested)
+        assert ours.digest == theirs.digest
         await resumed(here, there)
         await pulled_whole(there)
 
