@@ -331,7 +331,8 @@ class Target:
         except (ClusterError, OSError) as error:
             self._feed(StorageFailed(order.attempt, f"{order.vm}: {error}"))
         else:
-            self._feed(StorageDone(order.attempt))
+            if not vm.is_ending:  # else the core hears VmFailed, once the memory is given back
+                self._feed(StorageDone(order.attempt))
 
     def close_storage(self, vm: VmName) -> None:
         self._storage.unregister(vm)

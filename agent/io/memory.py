@@ -162,7 +162,7 @@ class VmMemory:
         hashed = xxhash.xxh3_128(np.array([runs.starts, runs.ends], "<i8").tobytes())
         stride = SAMPLE_EVERY_PAGES if sampled else 1
         at_once = _HASHED_AT_ONCE_PAGES * stride
-        for first, behind in zip(runs.starts.tolist(), runs.ends.tolist(), strict=True):
+        for first, behind in zip(runs.starts, runs.ends, strict=True):
             for start in range(first + -first % stride, behind, at_once):
                 pages = self.array[start : min(start + at_once, behind) : stride]
                 hashed.update(np.ascontiguousarray(pages).data)

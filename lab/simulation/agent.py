@@ -379,7 +379,7 @@ class SimAgent:
             self.feed(events.StorageFailed(action.attempt, "the LUN is in use"))
         elif (ledger := self.vms.ledger(action.vm)) is not None:
             take_over(self, ledger, action)
-        elif action.attempt in self.streams:
+        elif action.attempt in self.streams and self.streams[action.attempt].worker.alive:
             self.feed(events.StorageDone(action.attempt))
 
     def _close_storage(self, _: actions.CloseStorage) -> None:

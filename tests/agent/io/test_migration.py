@@ -368,3 +368,18 @@ async def test_storage_that_cannot_be_opened_is_reported_with_its_reason(tmp_pat
         assert f"{VM} needs volume Volume1" in (await there.heard(StorageFailed)).reason
         there.target.close_storage(VM)
         await works(here)
+
+
+async def test_a_target_whose_worker_has_died_does_not_say_that_it_is_ready(tmp_path: Path) -> None:
+    async with machines(tmp_path) as (here, there):
+        await with_guest(here)
+        await connected(here, there)
+        vm = there.vms[VM]
+        assert vm.worker is not None
+        assert vm.worker.pid is not None
+        os.kill(vm.worker.pid, signal.SIGKILL)
+        await there.heard(VmFailed)
+
+        await there.target._open_storage(OpenStorage(A, VM, E), vm)
+
+        assert not any(isinstance(event, StorageDone) for event in there.events)
