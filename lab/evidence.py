@@ -144,7 +144,10 @@ def _witness(node: str, process: Process, wanted: str | None) -> Witness | None:
     """None if it is no worker, or not of that VM. The warm parent has no memory open."""
     control, vm = None, None
     for entry in Path(f"/proc/{process.pid}/fd").iterdir():
-        target = str(entry.readlink())
+        try:
+            target = str(entry.readlink())
+        except FileNotFoundError:  # it has closed that one since, and is a worker all the same
+            continue
         if target.startswith(_MEMORY) and target.endswith(_DELETED):
             vm = target[len(_MEMORY) : -len(_DELETED)]
         if target.startswith("/memfd:control-"):

@@ -1,11 +1,13 @@
+import itertools
 import os
 import signal
 import subprocess
+import sys
 from dataclasses import asdict
 from pathlib import Path
 
 from agent.io.control import ControlBlock
-from lab.evidence import all_workers, cpu_s
+from lab.evidence import all_workers, cpu_s, workers
 from lab.home import LabRecord, NodeRecord
 from lab.procfs import Process, stat
 from protocol.io.kernel import memfd_create
@@ -34,6 +36,37 @@ def lab_of(agent: Process, folder: Path) -> LabRecord:
 
 def test_a_lab_whose_nodes_are_gone_has_no_workers(tmp_path: Path) -> None:
     assert all_workers(lab_of(Process(2**22 + 1, 1), tmp_path)) == {}
+
+
+CLOSES_FILES = """
+import os
+print(os.getpid(), flush=True)
+while True:
+    os.close(os.open(os.devnull, os.O_RDONLY))
+"""
+
+
+def test_a_worker_that_closes_a_file_while_it_is_looked_at_is_found(tmp_path: Path) -> None:
+    control, memory = ControlBlock.create("vm1"), memfd_create("vm-vm1")
+    forks = ["sh", "-c", """sh -c '"$0" -c "$1" & wait' "$0" "$1" & wait"""]
+    with subprocess.Popen(
+        [*forks, sys.executable, CLOSES_FILES],
+        stdout=subprocess.PIPE,
+        pass_fds=(control.fd, memory),
+        start_new_session=True,
+    ) as agent:
+        assert agent.stdout is not None
+        agent.stdout.readline()
+        started = stat(agent.pid)
+        assert started is not None
+        looks = [workers(lab_of(started.process, tmp_path), "vm1") for _ in range(50)]
+        os.killpg(agent.pid, signal.SIGKILL)
+
+    for witness in itertools.chain(*looks):
+        witness.close()
+    control.close()
+    os.close(memory)
+    assert [len(found) for found in looks] == [1] * 50
 
 
 def test_whoever_an_agent_forks_itself_is_no_second_copy_of_its_vms(tmp_path: Path) -> None:
