@@ -82,11 +82,6 @@ class _Side(abc.ABC):
         if self.is_open:
             self.agent.feed(event)
 
-    @property
-    @abc.abstractmethod
-    def missing(self) -> int:
-        """What the target lacks, as bits, as far as this end knows."""
-
     @abc.abstractmethod
     def heard(self, words: Any) -> None: ...
 
@@ -115,10 +110,6 @@ class SimServing(_Side):
         self._order = PullOrder(len(worker.pages), push_pages=1)
         self._turn = 0
         self._dial()
-
-    @property
-    def missing(self) -> int:
-        return self.named | (0 if self._late is None else self._late[1])
 
     def _dial(self) -> None:
         if not self.is_open or self.link is not None:
@@ -149,6 +140,7 @@ class SimServing(_Side):
         pages = tuple((page, self.worker.pages[page]) for page in travel)
         absent = late & ~sum(1 << page for page in travel)
         self.sent += len(pages)
+        self.named |= absent
         self._late = pages, absent
         self.say("late", pages, absent)
 
@@ -201,10 +193,6 @@ class SimPulling(_Side):
     def __init__(self, agent: "SimAgent", attempt: AttemptId, worker: SimWorker) -> None:
         super().__init__(agent, attempt, worker)
         self.has_begun = self.has_late = False
-
-    @property
-    def missing(self) -> int:
-        return self.worker.missing
 
     @property
     def left(self) -> int:
@@ -309,9 +297,11 @@ class SimPulls:
         self._orders[order.attempt] = order
 
     def missing(self, attempt: AttemptId) -> int:
-        """As bits; none where it is no post-copy."""
+        """What the target lacks, as bits, as far as this end knows."""
         side = self._sides.get(attempt)
-        return 0 if side is None else side.missing
+        if isinstance(side, SimServing):
+            return side.named
+        return 0 if side is None else side.worker.missing
 
     # ---- the source
 
