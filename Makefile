@@ -69,7 +69,7 @@ chaos: $(INSTALLED) ## hurt clusters: 30 minutes on processes, 100,000 simulated
 chaos-storage: $(INSTALLED) ## hurt a lab with a SAN 200 times, and join what disks and guests say
 	@.venv/bin/python -m lab.chaos_storage
 
-explore: $(INSTALLED) ## go through every execution of two short stories, as far as 45 minutes go
+explore: $(INSTALLED) ## go through every execution of five short stories, 15 minutes for each
 	@.venv/bin/python -m lab.exploration --minutes 15
 
 fuzz: $(INSTALLED) ## look for five minutes for bytes that a receiver of pages does not survive
