@@ -67,7 +67,8 @@ async def test_a_written_page_that_was_never_sent_again_is_found_before_the_comm
 
         record = await cluster.ended(number)
 
-        assert (record["outcome"], record["reason"]) == ("failed", DIFFERS), record
+        assert record["outcome"] == "failed", record
+        assert DIFFERS in record["reason"], "by whichever end said it first"
         assert (await cluster.online("sql01", before["steps"]))["node"] == "node1"
 
 
