@@ -27,7 +27,7 @@ from agent.io.serving import Serving
 from agent.io.sparing import sparing
 from agent.io.talk import Talk
 from agent.io.threads import ahead
-from agent.io.tracker import DirtyTracker
+from agent.io.tracker import DirtyTracker, why_untracked
 from agent.io.vm import VmWorker
 from agent.io.vms import Vms
 from agent.kept_image import Hashes
@@ -341,9 +341,8 @@ class Source:
             self._heard(going, turn, CopyBroke(attempt, str(error)))
         except ClusterError as error:
             self._heard(going, turn, PeerLost(attempt, str(error)))
-        except OSError as error:  # a worker that dies takes its page table along
-            why = f"the guest's writes cannot be found: {error.strerror}."
-            self._heard(going, turn, PeerLost(attempt, why))
+        except OSError as error:
+            self._heard(going, turn, PeerLost(attempt, why_untracked(error)))
         return None
 
     def _tracker(self, worker: VmWorker) -> DirtyTracker:

@@ -14,6 +14,7 @@ from agent.io.clock import boottime
 from agent.io.listing import LastLook
 from agent.io.page_server import Ending, PageServer
 from agent.io.pull_wire import tuned
+from agent.io.tracker import why_untracked
 from agent.io.vm_here import Vm
 from agent.pull_words import PullBroke, PullJoined, PullServed
 from agent.runs import Runs
@@ -92,14 +93,15 @@ class Serving:
             self._spawn(self.close())
 
     async def digest(self, verify: Verify) -> None:
-        """Of what the target will not lack, once the late pages have told which that is."""
+        """Of what the target will not lack, once the late pages have told which that is. Ends in
+        MemoryDigested or PeerLost.
+        """
         if self._look is None:
             return  # the VM is gone, of which the core hears otherwise
         try:
             missing = await asyncio.shield(self._look)
-        except OSError as error:  # a worker that dies takes its page table along
-            why = f"the guest's writes cannot be found: {error.strerror}."
-            self._feed(PeerLost(self.attempt, why))
+        except OSError as error:
+            self._feed(PeerLost(self.attempt, why_untracked(error)))
             return
         if not self._vm.is_ending:
             began_s = boottime()

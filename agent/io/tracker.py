@@ -168,6 +168,11 @@ class IdleTracker:
         pass
 
 
+def why_untracked(error: OSError) -> str:
+    """The words for a look that failed: a worker that dies takes its page table along."""
+    return f"the guest's writes cannot be found: {error.strerror}."
+
+
 def choose_tracker(
     preference: str = "auto", probe: Callable[[], str | None] | None = None
 ) -> tuple[str, str]:

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 
 from coordinator.requests import CreateVm, FormCluster, MigrateVm
 from lab.exploration.acting import ask, start_leader, step
@@ -75,10 +76,6 @@ def running_ahead(verify: Verify = Verify.OFF) -> World:
     return world
 
 
-def running_ahead_verified() -> World:
-    return running_ahead(Verify.FULL)
-
-
 def switching() -> World:
     """The guest stands still: the last pages, the storage, the consent and the commit follow."""
     world = handing_over()
@@ -110,6 +107,11 @@ STORIES = (
     Story("hand-over", "a live migration from its request to its end", handing_over, _is_closed),
     Story("switch", "a live migration from the pause of its guest", switching, _is_closed),
     Story("post-copy", "a live migration of which pages follow", running_ahead, _is_closed),
-    Story("verified-post-copy", "the same, compared first", running_ahead_verified, _is_closed),
+    Story(
+        "verified-post-copy",
+        "a live migration of which pages follow, the others compared first",
+        partial(running_ahead, Verify.FULL),
+        _is_closed,
+    ),
     Story("view-change", "the owner of a VM dies for good", losing_the_owner, _runs_again),
 )

@@ -259,8 +259,7 @@ class SimPulling(_Side):
         self.worker.missing &= ~(1 << page)
         if not self.worker.missing:
             self.worker.origin = None
-            if self.worker.alive:  # one that died while pages came has not taken them all
-                self.agent.cluster.checker.guest_paused(self.worker)  # its wave is whole
+            self.agent.cluster.checker.guest_paused(self.worker)  # its wave is whole
             self._end_if_complete()
 
     def broken(self, reason: str) -> None:

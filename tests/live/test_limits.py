@@ -14,12 +14,9 @@ TWO_AT_ONCE = "personality: 2012r2\nproperties: {MigrationsPerNode: 2}\n"
 SIXTEEN_AT_ONCE = "personality: 2012r2\nproperties: {MigrationsPerNode: 16}\n"
 
 
-def check_rate(record: Data, bytes_per_s: int) -> None:
-    """Round 0 went by this limit. A stall of the machine is not made up for, so it may have been
-    slower, but not as slow as a third would be in the place of a half.
-    """
+def round_0_bytes_per_s(record: Data) -> float:
     first = record["rounds"][0]
-    assert 0.7 * bytes_per_s < first["wire_bytes"] / first["seconds"] < 1.1 * bytes_per_s
+    return float(first["wire_bytes"] / first["seconds"])
 
 
 async def test_a_migration_is_as_fast_as_the_least_of_its_limits(
@@ -37,17 +34,17 @@ async def test_a_migration_is_as_fast_as_the_least_of_its_limits(
 
         own = await moved("node2", rate="60MB/s", streams=2)
         assert own["travel"]["rate_bytes_per_s"] == 60 * MB
-        check_rate(own, 60 * MB)
+        assert round_0_bytes_per_s(own) == pytest.approx(60 * MB, rel=0.1)
 
         await cluster.api.put("/nodes/node3/migration-rate", {"rate": "40MB/s"})
         node = await moved("node3", rate="60MB/s")
-        check_rate(node, 40 * MB)
+        assert round_0_bytes_per_s(node) == pytest.approx(40 * MB, rel=0.1)
 
         await cluster.api.patch("/networks/migration", {"migration_rate": "30MB/s"})
         network = await moved("node1")
         assert network["network"] == "migration"
         assert network["travel"]["rate_bytes_per_s"] == 30 * MB
-        check_rate(network, 30 * MB)
+        assert round_0_bytes_per_s(network) == pytest.approx(30 * MB, rel=0.1)
 
 
 async def test_two_migrations_of_one_node_go_side_by_side_and_a_third_waits_for_its_turn(
@@ -79,7 +76,7 @@ async def test_two_migrations_of_one_node_go_side_by_side_and_a_third_waits_for_
         assert [record["outcome"] for record in records] == ["completed"] * 3, records
         assert records[2]["queued_s"] > 0.5
         for record in records:  # each has its half of the node's limit
-            check_rate(record, 25 * MB)
+            assert round_0_bytes_per_s(record) == pytest.approx(25 * MB, rel=0.1)
         assert {(await cluster.vm(name))["node"] for name in ("vm1", "vm2", "vm3")} == {"node2"}
 
 

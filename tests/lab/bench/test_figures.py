@@ -30,3 +30,8 @@ def test_a_rank_is_the_figure_that_so_many_do_not_pass(share: float, figure: flo
 )
 def test_a_figure_is_told_with_three_digits(figure: float, text: str) -> None:
     assert short(figure) == text
+
+
+@pytest.mark.parametrize(("share", "figure"), [(0.5, 500), (0.999, 999), (1.0, 1000)])
+def test_a_rank_tells_thousandths_apart(share: float, figure: int) -> None:
+    assert rank(list(range(1, 1001)), share) == figure
