@@ -1,6 +1,6 @@
 """Keeps the witness in somebody's hands, and tells of it when it is not."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from coordinator.desk import Desk, Tell
 from coordinator.membership.agents import Agent
@@ -76,6 +76,11 @@ class WitnessWatch:
             desk.pen.put(Tell(tuple(notes)))
 
 
-def wanting(configs: Iterable[VoteConfig]) -> VoteConfig | None:
-    """The newest configuration whose witness has a vote."""
-    return next((config for config in configs if config.witness and config.witness_votes), None)
+def wanting(configs: Sequence[VoteConfig]) -> VoteConfig | None:
+    """Of `configs`, the newest first, the one under which a witness with a vote is asked for.
+
+    That is the newest which names it, also if only an older one counts it: a node that lives by the
+    newer one does nothing for the older.
+    """
+    counted = next((config for config in configs if config.witness and config.witness_votes), None)
+    return counted and next(config for config in configs if config.witness == counted.witness)

@@ -165,6 +165,8 @@ class Scripted:
         return WitnessStatus(index, state, at.index, at.view)
 
     def arbitrate(self, order: Arbitrate) -> None:
+        if self.view is not None and order.votes.index < self.view.votes.index:
+            return  # as an agent does: older votes ask for nothing
         self.asked_for = order.votes.index
         if self.witness is not None and self.witness.holder is None:
             self.witness.holder = self.incarnation
@@ -174,6 +176,8 @@ class Scripted:
         status = self.status()
         assert status is not None
         self.say(WitnessChanged(self.known, self.term, self.incarnation, status))
+        if self.holds and self.view is not None:
+            self.shown(self.view)  # it acknowledges again, with the witness
 
     def keep(self, order: KeepCopy) -> None:
         at = self.witness

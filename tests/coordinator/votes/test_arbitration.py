@@ -8,11 +8,11 @@ import pytest
 
 from coordinator.events import LinkId
 from coordinator.membership.agents import Agent
-from coordinator.requests import Declined, StartVm
+from coordinator.requests import Declined, EvictNode, StartVm
 from coordinator.shown import chronicle
 from coordinator.votes.arbitration import Arbitration, have_quorum, holders
 from protocol.messages import Arbitrate, WitnessStatus
-from protocol.names import Incarnation, NodeName, ViewNumber, VmName, WitnessState
+from protocol.names import Incarnation, NodeName, Personality, ViewNumber, VmName, WitnessState
 from tests.coordinator.agent import Register
 from tests.coordinator.driver import World, another, with_vm
 from tests.coordinator.ground import TIMING, A, B, C
@@ -235,6 +235,25 @@ def test_a_view_holds_with_the_witness_only_when_it_has_written_the_view_down() 
     assert agent is not None
     agent.acked = scene.book.view.view.number  # type: ignore[union-attr]
     world.after(1)
+    assert world.row("view")["held"] is True
+
+
+def test_a_witness_that_only_the_old_votes_count_is_taken_so_that_the_new_ones_hold() -> None:
+    world = lab("ab", NODES_DISK, DISK, Personality.R2012)
+    witness = register(world)
+    assert world["a"].holds
+    world["b"].witness = None
+    world.ask_later(EvictNode(A))
+    world.die("a")
+    world.after(3)
+    view = world.row("view")
+    assert (members(world), view["votes"]["witness_votes"], view["held"]) == (["b"], 0, False)
+
+    witness.holder, world["b"].witness = None, witness
+    world.after(TIMING.support_s)
+    world.connect("b")
+    world.after(3)
+
     assert world.row("view")["held"] is True
 
 
