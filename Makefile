@@ -114,10 +114,11 @@ clean: ## remove .venv and all that tools have left
 	@find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 # A name on the PATH proves nothing (version switchers leave stubs), so each candidate must run.
+# The system's comes first: distributions optimise theirs by profile, version switchers do not.
 $(INSTALLED): requirements.lock pyproject.toml
 	@if ! .venv/bin/python -c 'import pip, sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then \
 		old=; bare=; \
-		for python in $(or $(PYTHON),python3.13 python3.12 python3.11 python3); do \
+		for python in $(or $(PYTHON),/usr/bin/python3 python3.13 python3.12 python3.11 python3); do \
 			"$$python" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null \
 				|| { old="$$old $$python"; continue; }; \
 			"$$python" -c 'import ensurepip, venv' 2>/dev/null && break; \
