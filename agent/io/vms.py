@@ -288,6 +288,8 @@ class Vms:
         vm = self._vms.get(name)
         if vm is None or vm.worker is None or vm.is_ending:
             return
+        if Hold.ATTEMPT in holds & ~vm.holds:
+            os.sched_yield()  # who was just told of the pause need not be heard during it
         ordered_s = boottime()
         was, vm.holds = vm.holds, holds
         if vm.disk is not None:
