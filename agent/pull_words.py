@@ -21,6 +21,15 @@ class OpenPull:
 
 
 @dataclass(frozen=True, slots=True)
+class NameAgain:
+    """S7: what the guest has written while the target took the others out will not travel either.
+    Ends in MapDrawn, of those alone, or in PeerLost.
+    """
+
+    attempt: AttemptId
+
+
+@dataclass(frozen=True, slots=True)
 class SendLate:
     """S9, guest paused: over the pull's connection, before all else, and again on each new one
     until it is there, what the guest wrote after it was named. So many pages travel at most; of
@@ -87,7 +96,7 @@ class LoseVm:
     reason: str
 
 
-SourcePull = OpenPull | SendLate | ServePages | EndGuest
+SourcePull = OpenPull | NameAgain | SendLate | ServePages | EndGuest
 TargetPull = PunchPages | CountMissing | PullPages
 PullAction = SourcePull | TargetPull
 

@@ -2,6 +2,7 @@
 
 import itertools
 from dataclasses import dataclass
+from functools import cached_property
 
 import numpy as np
 from numpy.typing import NDArray
@@ -12,7 +13,7 @@ PageMap = NDArray[np.bool_]
 NO_PAGES = np.empty(0, dtype=np.int64)
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(frozen=True, eq=False)
 class Runs:
     """`counts[i]` neighbours from page `starts[i]` on: ascending, disjoint, none of them empty."""
 
@@ -22,7 +23,7 @@ class Runs:
     def __len__(self) -> int:
         return len(self.starts)
 
-    @property
+    @cached_property
     def pages(self) -> int:
         return int(self.counts[0] if len(self.counts) == 1 else self.counts.sum())
 

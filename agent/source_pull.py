@@ -13,6 +13,7 @@ from agent.moves import DeadlinePassed, Here, LeaderHeard, VmLost
 from agent.pull_words import (
     EndGuest,
     MapDrawn,
+    NameAgain,
     PeerLeft,
     PullBroke,
     PullJoined,
@@ -64,9 +65,11 @@ def listing(state: Listing, event: Event, order: Migrate, here: Here, now: float
         case MapDrawn(_, parts):
             named: tuple[MigrationMessage, ...] = (*parts, MissingNamed(order.attempt))
             return state, tuple(SayToPeer(order.attempt, message) for message in named)
-        case PeerSaid(_, MissingTaken(reason=reason)) if not state.opening:
+        case PeerSaid(_, MissingTaken(_, pages, reason)) if not state.opening:
             if reason:
                 return _ready(replace(state, trip=_without(state.trip, reason)), order, here, now)
+            if pages and not state.again:  # that took long, and the guest went on writing
+                return replace(state, again=True), (NameAgain(order.attempt),)
             if here.has_files or order.verify is not Verify.OFF:
                 return _ready(state, order, here, now)
             opens = SayToPeer(order.attempt, OpenStorage(order.attempt, order.epoch))

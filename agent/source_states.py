@@ -114,14 +114,15 @@ class Ready:
 @dataclass(frozen=True, slots=True)
 class Listing:
     """S7 is decided for post-copy: while the guest still runs the target takes out of its memory
-    what is dirty already, and is `opening` the disks where nobody else has to let go of them. Then
-    all is `ready`, and only a coordinator may be missing.
+    what is dirty already, does so `again`, and is `opening` the disks where nobody else has to let
+    go of them. Then all is `ready`, and only a coordinator may be missing.
     """
 
     trip: Trip
     since_s: float
     opening: bool = False
     ready: bool = False
+    again: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -48,7 +48,15 @@ from agent.pull_words import (
     PunchPages,
 )
 from agent.resume_words import AwaitSource, CopyBroke, SourceReturned
-from agent.target_pull import awaits_late, compared, pull, resumed, resuming, why_not_missing
+from agent.target_pull import (
+    awaits_late,
+    compared,
+    pull,
+    resumed,
+    resuming,
+    takes_names,
+    why_not_missing,
+)
 from agent.target_states import (
     AwaitingSource,
     BeforePrepared,
@@ -150,11 +158,11 @@ def step(state: State, event: Event, order: Reserve, here: Here, now: float) -> 
             return AwaitingSource(now, reason), (AwaitSource(order.attempt),)
         case AwaitingSource(), SourceReturned(_, number):
             return Receiving(number - 1), ()
-        case Receiving(), PeerSaid(_, MissingPages(_, first, bitmap)):
+        case _, PeerSaid(_, MissingPages(_, first, bitmap)) if takes_names(state):
             return state, (PunchPages(order.attempt, first, bitmap),)
-        case Receiving(), PeerSaid(_, MissingNamed()):
+        case _, PeerSaid(_, MissingNamed()) if takes_names(state):
             return state, (CountMissing(order.attempt),)
-        case Receiving(), MissingCounted(_, pages, reason, is_whole):
+        case _, MissingCounted(_, pages, reason, is_whole) if takes_names(state):
             if reason and not is_whole:
                 return _give_up(state, why_not_missing(reason), order, here)
             after = state if reason else Received(Missing(pages))

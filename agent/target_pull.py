@@ -5,6 +5,7 @@ source that is gone takes the missing pages along, and with them the VM, which i
 """
 
 from dataclasses import replace
+from typing import TypeGuard
 
 from agent.actions import Action, Announce, CloseAttempt, DigestMemory, SetHolds, Tell
 from agent.holds import released
@@ -29,7 +30,9 @@ from agent.target_states import (
     Pull,
     Pulling,
     Received,
+    Receiving,
     Resuming,
+    State,
 )
 from protocol.messages import Ended, Part, Reserve
 from protocol.names import Epoch, Hold
@@ -42,6 +45,11 @@ def why_not_missing(reason: str) -> str:
 def awaits_late(state: Digesting | Received | Opening | Prepared) -> bool:
     """Whether it waits for what the guest wrote after its missing pages were named."""
     return state.missing is not None and not state.missing.has_late
+
+
+def takes_names(state: State) -> TypeGuard[Receiving | Received]:
+    """Whether pages may be named as missing: after the rounds, and again until the late ones."""
+    return isinstance(state, Receiving) or (isinstance(state, Received) and awaits_late(state))
 
 
 def compared(missing: Missing, order: Reserve) -> Next:

@@ -294,7 +294,7 @@ _FORWARD = (
     ("Resuming", "GuestResumed", "Done"),
     ("Resuming", "VmLost", "Done"),
     ("Receiving", "MissingCounted", "Received"),
-    ("Receiving", "MissingCounted: they cannot be", "GivenUp"),
+    *((was, "MissingCounted: they cannot be", "GivenUp") for was in ("Receiving", "Received")),
     ("Received", "DeviceState: pages are missing, to be verified", "Digesting"),
     ("Resuming", "GuestResumed: pages are missing", "Pulling"),
     *(

@@ -8,7 +8,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from agent import actions
+from agent import actions, pull_words
 from agent.actions import Action
 from agent.config import AgentConfig
 from agent.core import AgentCore
@@ -36,16 +36,7 @@ from agent.io.warm import WarmParent
 from agent.io.witness import WitnessDoor
 from agent.io.witness_places import WitnessPlaces
 from agent.measure_words import TakeMeasure
-from agent.pull_words import (
-    CountMissing,
-    EndGuest,
-    OpenPull,
-    PullAction,
-    PullPages,
-    PunchPages,
-    SendLate,
-    ServePages,
-)
+from agent.pull_words import PullAction
 from agent.resume_words import AwaitSource, Reconnect
 from agent.save_words import RemoveState, WriteState
 from agent.transfer_words import CopyFiles, StopCopying
@@ -338,20 +329,22 @@ class Driver:
 
     def _do_with_pull(self, action: PullAction) -> None:
         match action:
-            case OpenPull():
+            case pull_words.OpenPull():
                 self._source.open_pull(action)
-            case SendLate():
+            case pull_words.NameAgain(attempt):
+                self._source.name_again(attempt)
+            case pull_words.SendLate():
                 self._source.send_late(action)
-            case ServePages(attempt):
+            case pull_words.ServePages(attempt):
                 self._source.serve(attempt)
-            case EndGuest(vm):
+            case pull_words.EndGuest(vm):
                 self._target.close_storage(vm)
                 self._vms.end_guest(vm)
-            case PunchPages():
+            case pull_words.PunchPages():
                 self._target.punch(action)
-            case CountMissing(attempt):
+            case pull_words.CountMissing(attempt):
                 self._target.count_missing(attempt)
-            case PullPages(attempt):
+            case pull_words.PullPages(attempt):
                 self._target.pull(attempt)
 
     def _close(self, attempt: AttemptId) -> None:

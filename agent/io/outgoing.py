@@ -2,10 +2,8 @@
 
 import asyncio
 import contextlib
-import ssl
-import threading
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from functools import partial
 
 from agent.actions import Connect, DigestMemory, SendLastPages, SendRound
@@ -20,67 +18,26 @@ from agent.io.listing import LastLook
 from agent.io.log import Log
 from agent.io.marking import DirtyPages
 from agent.io.nic import Meter
+from agent.io.outgoing_here import Outgoing, PassJob
 from agent.io.page_sender import PageSender
-from agent.io.page_sender import RoundSent as PartSent
 from agent.io.passes import Pass, send_pass
 from agent.io.serving import Serving
 from agent.io.sparing import sparing
 from agent.io.talk import Talk
-from agent.io.threads import ahead
 from agent.io.tracker import DirtyTracker, why_untracked
 from agent.io.vm import VmWorker
 from agent.io.vms import Vms
 from agent.kept_image import Hashes
 from agent.pull_words import MapDrawn, OpenPull, SendLate
-from agent.pulls import missing_of, missing_parts
+from agent.pulls import missing_besides, missing_of, missing_parts
 from agent.resume_words import CopyBroke, Reconnect, Reconnected
-from agent.runs import Runs, no_runs
+from agent.runs import Runs, union
 from protocol.errors import ClusterError, NotReady, PeerUnreachable
-from protocol.messages import (
-    MigrationMessage,
-    RoundRecord,
-)
+from protocol.messages import MigrationMessage, RoundRecord
 from protocol.names import AttemptId, NetworkName, Verify, VmName, VmSpec
-from protocol.travel import Travel
 
 PROGRESS_EVERY_S = 0.2
 GONE = "the VM is gone from the source."
-
-PassJob = asyncio.Future[RoundRecord]
-
-
-@dataclass(slots=True)
-class Outgoing:
-    """One attempt, seen from the source. `dirty`: pages written since they were last sent.
-
-    `turn`: which of its connections counts. `broken`: the one whose round has to go on, until there
-    is a next; `parts`: what such ones had sent.
-    """
-
-    vm: VmName
-    travel: Travel
-    stop: threading.Event = field(default_factory=threading.Event)
-    job: asyncio.Task[None] | None = None
-    pass_job: PassJob | None = None
-    talk: Talk | None = None
-    sender: PageSender | None = None
-    tracker: DirtyTracker | None = None
-    dirty: DirtyPages | None = None
-    order: Connect | None = None
-    trust: ssl.SSLContext | None = None
-    """Whom its connections may be with, where they are encrypted."""
-
-    serving: Serving | None = None
-    named: Runs = field(default_factory=no_runs)
-    """What the target was told that it will lack, before the pause."""
-
-    leaves_by: frozenset[str] = frozenset()
-    """The addresses of this node from which its pages travel."""
-
-    turn: int = 0
-    pass_s: float = 0.0
-    broken: BrokenOff | None = None
-    parts: list[PartSent] = field(default_factory=list)
 
 
 class Source:
@@ -221,7 +178,7 @@ class Source:
             await vm.end_watches()
         if going.turn != turn:
             return  # it has not begun, and the connection that it was for is gone
-        asked = Pass(order.round, rate_bytes_per_s=_least(order.rate_bytes_per_s, going))
+        asked = Pass(order.round, rate_bytes_per_s=going.least(order.rate_bytes_per_s))
         throttle = 0.0 if vm is None or vm.worker is None else vm.worker.throttle
         meter = Meter(going.leaves_by)
         job = self._begin_pass(going, asked)
@@ -233,7 +190,7 @@ class Source:
     def send_last_pages(self, order: SendLastPages) -> None:
         """Ends in LastPagesSent or PeerLost."""
         going = self._attempts[order.attempt]
-        asked = Pass(order.round, True, _least(order.rate_bytes_per_s, going))
+        asked = Pass(order.round, True, going.least(order.rate_bytes_per_s))
         job = self._begin_pass(going, asked)
         going.job = self._spawn(self._end_last_pages(order, going, going.turn, job))
 
@@ -279,6 +236,28 @@ class Source:
         going.named = missing_of(dirty.left, spec)
         self._feed(MapDrawn(attempt, missing_parts(attempt, going.named.to_map(spec.pages))))
 
+    def name_again(self, attempt: AttemptId) -> None:
+        """Ends in MapDrawn or PeerLost."""
+        going = self._attempts[attempt]
+        vm = self._vms.get(going.vm)
+        if vm is None or vm.is_ending or going.tracker is None:
+            asyncio.get_running_loop().call_soon(self._feed, PeerLost(attempt, GONE))
+            return
+        look = going.thread.run(going.tracker.look)
+        vm.use(look)
+        going.job = self._spawn(self._draw_again(attempt, going, look, vm.spec))
+
+    async def _draw_again(
+        self, attempt: AttemptId, going: Outgoing, look: asyncio.Future[Runs], spec: VmSpec
+    ) -> None:
+        try:
+            more = missing_besides(going.named, await asyncio.shield(look), spec)
+        except OSError as error:
+            self._feed(PeerLost(attempt, why_untracked(error)))
+            return
+        going.named = union(going.named, more)
+        self._feed(MapDrawn(attempt, missing_parts(attempt, more.to_map(spec.pages))))
+
     def send_late(self, order: SendLate) -> None:
         """It is the target that hears the end of it."""
         going = self._attempts[order.attempt]
@@ -286,7 +265,7 @@ class Source:
         if vm is None or vm.is_ending or going.serving is None or going.dirty is None:
             return  # the core hears of that otherwise
         look = LastLook(order.round, going.dirty, vm.spec, going.named, order.most_pages)
-        going.serving.send_late(look)
+        going.serving.send_late(look, going.thread)
 
     def digest(self, order: DigestMemory) -> None:
         """After `send_late`. Ends in MemoryDigested or PeerLost."""
@@ -320,7 +299,8 @@ class Source:
         if going.tracker is None or going.dirty is None:
             going.tracker = sparing(self._tracker(vm.worker), vm.memory.pages)
             going.dirty = DirtyPages(going.tracker, going.travel.marking, vm.memory.pages)
-        job = asyncio.ensure_future(self._pass(asked, going.dirty, going.sender, going.stop))
+        work = partial(send_pass, asked, going.dirty, going.sender, going.stop)
+        job = asyncio.ensure_future(self._pass(going, work))
         vm.use(job)
         return job
 
@@ -348,13 +328,11 @@ class Source:
     def _tracker(self, worker: VmWorker) -> DirtyTracker:
         return worker.tracker()
 
-    def _pass(
-        self, asked: Pass, dirty: DirtyPages, sender: PageSender, stop: threading.Event
-    ) -> Awaitable[RoundRecord]:
+    def _pass(self, going: Outgoing, work: Callable[[], RoundRecord]) -> Awaitable[RoundRecord]:
         """In a thread, so that the event loop is free for heartbeats; it begins at once, since a
         guest may wait for it.
         """
-        return ahead(send_pass, asked, dirty, sender, stop)
+        return going.thread.ahead(work)
 
     # ---- the end
 
@@ -376,6 +354,7 @@ class Source:
             await asyncio.to_thread(going.sender.close)
         if going.pass_job is not None:
             await asyncio.gather(going.pass_job, return_exceptions=True)
+        await going.thread.end()  # before the tracker goes, with which it may still look
         if going.tracker is not None:
             going.tracker.close()
         # They keep the VM's mapping; the collector of cycles is in no hurry.
@@ -384,9 +363,3 @@ class Source:
     async def close_all(self) -> None:
         closing = [self.close(attempt) for attempt in sorted(self._attempts)]
         await asyncio.gather(*(task for task in closing if task is not None))
-
-
-def _least(rate_bytes_per_s: int, going: Outgoing) -> int:
-    """The lower of what is asked for this pass and for all; 0 is no limit."""
-    rates = (rate_bytes_per_s, going.travel.rate_bytes_per_s)
-    return min((rate for rate in rates if rate), default=0)

@@ -6,6 +6,7 @@ import socket
 import ssl
 import threading
 from collections.abc import Callable, Iterable, Mapping
+from functools import partial
 
 from agent.actions import Connect
 from agent.events import Event, MemoryDigested, PeerLost
@@ -19,6 +20,7 @@ from agent.io.vm_here import Vm
 from agent.pull_words import PullBroke, PullJoined, PullServed
 from agent.runs import Runs
 from protocol.errors import ClusterError, PeerUnreachable
+from protocol.io.threads import WorkThread
 from protocol.messages import PullGreeting
 from protocol.names import NetworkName, Verify
 
@@ -77,12 +79,12 @@ class Serving:
             broken = PullBroke(attempt, self._why_not)
             self._feed(broken if self._sock is None else PullJoined(attempt))
 
-    def send_late(self, look: LastLook) -> None:
+    def send_late(self, look: LastLook, thread: WorkThread) -> None:
         """The guest is paused: say what it wrote last. It begins at once, since it may wait for it;
         the worker lives until it has been looked at.
         """
         self.round = look.round
-        work = asyncio.get_running_loop().run_in_executor(None, self._server.send_late, look)
+        work = thread.run(partial(self._server.send_late, look))
         self._vm.use(work)
         self._vm.look = self._look = work
         work.add_done_callback(self._looked)

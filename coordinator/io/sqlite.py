@@ -11,7 +11,6 @@ import os
 import secrets
 import sqlite3
 from collections.abc import AsyncGenerator, Callable, Collection, Iterable, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 from typing import Self, TypeVar
@@ -31,6 +30,7 @@ from coordinator.store.interface import (
     Txn,
 )
 from protocol.errors import StoreError, StoreIndefinite
+from protocol.io.threads import WorkThread
 
 T = TypeVar("T")
 
@@ -62,7 +62,7 @@ class SqliteStore:
 
     def __init__(self, path: Path) -> None:
         self._loop = asyncio.get_running_loop()
-        self._thread = ThreadPoolExecutor(1, "store")
+        self._thread = WorkThread("store")
         self._file = _File(path, self._written)
         self._lock = contextlib.ExitStack()
         self._bells: dict[asyncio.Event, str] = {}
@@ -122,18 +122,18 @@ class SqliteStore:
     async def close(self) -> None:
         if self._closed:
             return
-        closing = self._loop.run_in_executor(self._thread, self._file.close)
+        closing = self._thread.run(self._file.close)
         self._closed = True
         for bell in self._bells:
             bell.set()
         await closing
-        self._thread.shutdown()
+        await self._thread.end()
         self._lock.close()
 
     async def _ask(self, question: Callable[[], T]) -> T:
         if self._closed:
             raise StoreError("the store is closed")
-        return await self._loop.run_in_executor(self._thread, question)
+        return await self._thread.run(question)
 
     def _written(self, keys: Collection[str]) -> None:
         """Called on the store's thread: watchers hear of it even if the asker was cancelled."""

@@ -5,23 +5,19 @@ fail, or it would prove nothing.
 """
 
 import sys
-import threading
+from collections.abc import Callable
 
 from agent.__main__ import main
-from agent.io.marking import DirtyPages
 from agent.io.outgoing import Source
-from agent.io.page_sender import PageSender
-from agent.io.passes import Pass, send_pass
+from agent.io.outgoing_here import Outgoing
 from protocol.messages import RoundRecord
 
 
 class SourceOnLoop(Source):
     """Wrong on purpose: while a round is sent, nothing else of the agent runs."""
 
-    async def _pass(
-        self, asked: Pass, dirty: DirtyPages, sender: PageSender, stop: threading.Event
-    ) -> RoundRecord:
-        return send_pass(asked, dirty, sender, stop)
+    async def _pass(self, going: Outgoing, work: Callable[[], RoundRecord]) -> RoundRecord:
+        return work()
 
 
 if __name__ == "__main__":

@@ -8,6 +8,7 @@ from agent.pull_words import (
     LateLanded,
     MapDrawn,
     MissingCounted,
+    NameAgain,
     OpenPull,
     PullAction,
     PullBroke,
@@ -37,6 +38,8 @@ def pull(world: World, machine: Machine, action: PullAction) -> None:
     match action:
         case OpenPull(attempt):
             fed(MapDrawn(attempt, (MissingPages(attempt, 0, b"\x40"),)))
+        case NameAgain(attempt):
+            fed(MapDrawn(attempt, ()))
         case SendLate(attempt):
             if (target := _other(world, machine, attempt)) is not None:
                 world.queue.append(_said(target, machine, "late", attempt))

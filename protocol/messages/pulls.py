@@ -20,15 +20,15 @@ class MissingPages:
 
 @dataclass(frozen=True, slots=True)
 class MissingNamed:
-    """S7, on the conversation: no more can be named while the guest runs; take it out of memory."""
+    """S7, on the conversation: all is named that is dirty by now; take it out of memory."""
 
     attempt: AttemptId
 
 
 @dataclass(frozen=True, slots=True)
 class MissingTaken:
-    """What was named, so many pages, is out of the target's memory: S10 or the pause is next. With
-    a `reason` none is, and the target cannot do without any: they travel before the switch.
+    """What was named, so many pages, is out of the target's memory. With a `reason` none is, and
+    the target cannot do without any: they travel before the switch.
     """
 
     attempt: AttemptId

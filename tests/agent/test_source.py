@@ -127,6 +127,7 @@ BEFORE_CONSENT: list[State] = [
     Ready(TRIP, 0.5),
     Reconnecting(replace(TRIP, rounds=()), 1.0, "reset"),
     Listing(TRIP, 0.5),
+    Listing(TRIP, 0.5, again=True),
     Pausing(SWITCH),
     Draining(SWITCH, 2),
     SendingLast(SWITCH),

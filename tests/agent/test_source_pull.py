@@ -19,6 +19,7 @@ from agent.moves import DeadlinePassed, LeaderHeard, VmLost
 from agent.pull_words import (
     EndGuest,
     MapDrawn,
+    NameAgain,
     OpenPull,
     PeerLeft,
     PullBroke,
@@ -73,6 +74,7 @@ from tests.agent.test_source import (
 
 AFTER_ONE = replace(ORDER, policy="post-copy:rounds=1", verify=Verify.OFF)
 EARLY = (MissingPages(A, 0, b"\x03"),)
+NAMED_AGAIN = Listing(LEAVING, 1.0, again=True)
 SERVING = Serving(ENDED_WELL, TRIP)
 TARGET_GONE: list[tuple[State, object]] = [
     (SERVING, PullBroke(A, "the target gave up", is_over=True)),
@@ -92,6 +94,10 @@ def test_a_post_copy_that_meets_no_trouble() -> None:
     state, actions = step(state, MapDrawn(A, EARLY), AFTER_ONE, here(), 1.0)
     assert actions == (SayToPeer(A, EARLY[0]), SayToPeer(A, MissingNamed(A)))
     assert not any(isinstance(action, SetHolds) for action in actions)
+    state, actions = step(state, PeerSaid(A, MissingTaken(A, 2)), AFTER_ONE, here(), 1.0)
+    assert actions == (NameAgain(A),), "the guest has written more meanwhile"
+    state, actions = step(state, MapDrawn(A, ()), AFTER_ONE, here(), 1.0)
+    assert actions == (SayToPeer(A, MissingNamed(A)),)
     state, actions = step(state, PeerSaid(A, MissingTaken(A, 2)), AFTER_ONE, here(), 1.0)
     assert actions == (SayToPeer(A, OpenStorage(A, ORDER.epoch)),), "nobody waits for S10 yet"
     state, actions = step(state, PeerSaid(A, StorageOpened(A)), AFTER_ONE, here(), 1.0)
@@ -117,11 +123,17 @@ def test_a_post_copy_that_meets_no_trouble() -> None:
     assert state.ended.verified is None
 
 
+def test_of_a_guest_that_had_written_nothing_no_more_is_named() -> None:
+    taken = PeerSaid(A, MissingTaken(A, 0))
+
+    _, actions = step(Listing(LEAVING, 1.0), taken, AFTER_ONE, here(), 1.0)
+
+    assert actions == (SayToPeer(A, OpenStorage(A, ORDER.epoch)),)
+
+
 def test_a_disk_that_this_node_has_to_let_go_of_is_opened_while_the_guest_stands() -> None:
     shared = replace(here(), has_files=True)
-    state, actions = step(
-        Listing(LEAVING, 1.0), PeerSaid(A, MissingTaken(A, 2)), AFTER_ONE, shared, 1.0
-    )
+    state, actions = step(NAMED_AGAIN, PeerSaid(A, MissingTaken(A, 2)), AFTER_ONE, shared, 1.0)
     assert isinstance(state, Pausing)
     assert actions == (SetHolds(VM, ORDER.epoch, Hold.ATTEMPT),)
 
@@ -235,7 +247,7 @@ def test_a_target_that_had_all_before_the_commit_was_heard_here_is_not_served_ag
 def digest_told() -> State:
     """A post-copy that is verified, until it waits for the digest of the target."""
     taken = PeerSaid(A, MissingTaken(A, 2))
-    state, actions = step(Listing(LEAVING, 1.0), taken, ORDER, here(), 1.0)
+    state, actions = step(NAMED_AGAIN, taken, ORDER, here(), 1.0)
     assert actions == (SetHolds(VM, ORDER.epoch, Hold.ATTEMPT),), "S10 waits for the proof"
     state, actions = step(state, GuestPaused(VM, 9, 0.001), ORDER, here(), 1.0)
     assert actions[:-1] == (SendLate(A, 1, 0), DigestMemory(A, Verify.FULL))

@@ -60,6 +60,7 @@ from protocol.names import Epoch, Hold
 from tests.agent.ground import VM, here
 from tests.agent.test_target import CAME, COMMITTED, DEVICE, NAMED, ORDER, A, E
 
+MORE = MissingPages(A, 16, b"\x01")
 PULLING = Pulling(CAME, Epoch(5), Pull(60))
 BROKEN = replace(PULLING, pull=Pull(7, broken_s=1.0))
 LEFT = replace(PULLING, pull=Pull(60, has_left=True))
@@ -94,6 +95,27 @@ def test_a_post_copy_that_meets_no_trouble() -> None:
     assert isinstance(state, Done)
     assert actions == (CloseAttempt(A), Tell(state.ended))
     assert [part.name for part in state.ended.parts] == ["resume"]
+
+
+def test_more_pages_may_be_named_as_missing() -> None:
+    state, actions = step(Received(NAMED), PeerSaid(A, MORE), ORDER, here(), 1.0)
+    assert actions == (PunchPages(A, 16, b"\x01"),)
+    state, actions = step(state, PeerSaid(A, MissingNamed(A)), ORDER, here(), 1.0)
+    assert actions == (CountMissing(A),)
+
+    state, actions = step(state, MissingCounted(A, 61), ORDER, here(), 1.0)
+
+    assert (state, actions) == (Received(Missing(61)), (SayToPeer(A, MissingTaken(A, 61)),))
+
+
+@pytest.mark.parametrize(
+    "state", [Received(), Received(Missing(63, has_late=True)), Opening(NAMED)]
+)
+def test_no_page_is_taken_out_once_the_memory_is_settled(state: State) -> None:
+    after, actions = step(state, PeerSaid(A, MORE), ORDER, here(), 1.0)
+
+    assert isinstance(after, GivenUp)
+    assert not any(isinstance(action, PunchPages) for action in actions)
 
 
 def test_a_guest_does_not_go_on_before_it_is_known_which_of_its_pages_are_old() -> None:

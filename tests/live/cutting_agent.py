@@ -4,13 +4,11 @@ import asyncio
 import contextlib
 import socket
 import sys
-import threading
+from collections.abc import Callable
 
 from agent.__main__ import main
-from agent.io.marking import DirtyPages
 from agent.io.outgoing import Source
-from agent.io.page_sender import PageSender
-from agent.io.passes import Pass
+from agent.io.outgoing_here import Outgoing
 from protocol.messages import RoundRecord
 
 CUT_AT_PAGES = 2000
@@ -19,10 +17,9 @@ CUT_AT_PAGES = 2000
 class CutSource(Source):
     cuts = 0
 
-    async def _pass(
-        self, asked: Pass, dirty: DirtyPages, sender: PageSender, stop: threading.Event
-    ) -> RoundRecord:
-        job = asyncio.ensure_future(super()._pass(asked, dirty, sender, stop))
+    async def _pass(self, going: Outgoing, work: Callable[[], RoundRecord]) -> RoundRecord:
+        job, sender = asyncio.ensure_future(super()._pass(going, work)), going.sender
+        assert sender is not None
         while not job.done() and self.cuts < 2:
             if sender.moved_pages > CUT_AT_PAGES:
                 self.cuts += 1

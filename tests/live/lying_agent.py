@@ -10,7 +10,8 @@ from agent.__main__ import main
 from agent.actions import Connect, SendRound
 from agent.batches import HEADER_BYTES, Kind, encode
 from agent.io.connecting import Streams
-from agent.io.outgoing import Outgoing, Source
+from agent.io.outgoing import Source
+from agent.io.outgoing_here import Outgoing
 from agent.runs import all_pages, runs_from_numbers
 from protocol.messages import OpenStorage
 from protocol.names import PAGE_BYTES, AttemptId, Epoch, VmName

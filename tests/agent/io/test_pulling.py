@@ -79,6 +79,11 @@ async def named(
 ) -> int:
     """S7: what will be missing goes out of the target's memory. Returns how many pages that is."""
     here.source.open_pull(OpenPull(A, rates))
+    return await taken_out(here, there)
+
+
+async def taken_out(here: Machine, there: Machine) -> int:
+    """The map that is being drawn gets to the target. Returns how many pages it lacks then."""
     parts = (await here.heard(MapDrawn)).parts
     for part in parts:
         here.source.say(A, part)

@@ -1,0 +1,102 @@
+"""A thread that does one loop's work, in its order."""
+
+import asyncio
+import gc
+import threading
+import weakref
+from collections.abc import AsyncIterator
+from functools import partial
+
+import pytest
+
+from protocol.io.threads import WorkThread
+
+
+@pytest.fixture
+async def thread() -> AsyncIterator[WorkThread]:
+    made = WorkThread("test")
+    yield made
+    await made.end()
+
+
+async def test_work_is_done_in_its_order_and_what_it_raises_goes_to_who_asked(
+    thread: WorkThread,
+) -> None:
+    done: list[int] = []
+    thread.run(partial(done.append, 1))
+    failing = thread.run(lambda: 1 // 0)
+
+    assert await thread.run(lambda: [*done, 2]) == [1, 2]
+    with pytest.raises(ZeroDivisionError):
+        await failing
+
+
+async def test_the_loop_goes_on_while_the_thread_is_busy_and_the_work_is_done_later(
+    thread: WorkThread,
+) -> None:
+    free = threading.Event()
+    first, second = thread.ahead(free.wait), thread.ahead(partial(pow, 2, 5))
+    assert not second.done()
+
+    free.set()
+
+    assert (await first, await second) == (True, 32)
+
+
+async def test_what_is_cancelled_before_its_turn_is_not_done(thread: WorkThread) -> None:
+    free, touched = threading.Event(), threading.Event()
+    thread.run(free.wait)
+    thread.run(touched.set).cancel()
+
+    free.set()
+    await thread.end()
+
+    assert not touched.is_set()
+
+
+async def test_its_end_waits_for_work_that_nobody_else_waits_for(thread: WorkThread) -> None:
+    begun, free, over = threading.Event(), threading.Event(), threading.Event()
+
+    def work() -> None:
+        begun.set()
+        free.wait()
+        over.set()
+
+    job = thread.run(work)
+    await asyncio.to_thread(begun.wait)
+    job.cancel()
+    asyncio.get_running_loop().call_soon(free.set)
+    await thread.end()
+
+    assert over.is_set()
+
+
+async def test_once_it_has_ended_there_is_no_thread(thread: WorkThread) -> None:
+    real = await thread.run(threading.current_thread)
+
+    await thread.end()
+
+    real.join(10)
+    assert not real.is_alive()
+
+
+@pytest.mark.parametrize("fails", [False, True])
+async def test_it_keeps_nothing_of_work_that_is_over(thread: WorkThread, fails: bool) -> None:
+    """A VM's memory stays mapped for as long as anything refers to it."""
+
+    def work(memory: set[int]) -> None:
+        if fails:
+            raise OSError(len(memory))
+
+    memory = {1}
+    kept = weakref.ref(memory)
+    gc.disable()
+    try:
+        job = thread.run(partial(work, memory))
+        await thread.run(lambda: None)
+        assert (job.exception() is not None) == fails
+        del memory, job
+
+        assert kept() is None
+    finally:
+        gc.enable()
