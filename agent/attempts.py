@@ -37,6 +37,23 @@ class TargetSide:
 
 Side = SourceSide | TargetSide
 
+Awaited = (
+    source_states.Draining
+    | source_states.SendingLast
+    | source_states.Digesting
+    | source_states.AwaitingState
+    | source_states.OpeningStorage
+    | source_states.Deciding
+    | target_states.Gathering
+    | target_states.Preparing
+    | target_states.Opening
+    | target_states.Prepared
+    | target_states.Resuming
+)
+"""The states in which a guest stands until this side has done its part, or heard the decision. The
+target of a post-copy is in some of them a moment before the pause.
+"""
+
 
 @dataclass(frozen=True, slots=True)
 class Memory:
@@ -172,6 +189,11 @@ class Attempts:
     def moves(self, vm: VmName) -> bool:
         """Whether an attempt that has not given up holds the VM's fate."""
         return any(side.order.vm == vm and _is_moving(side) for side in self.sides.values())
+
+    @property
+    def are_awaited(self) -> bool:
+        """Whether a guest stands still for one of them."""
+        return any(isinstance(side.state, Awaited) for side in self.sides.values())
 
     # ---- events
 

@@ -137,6 +137,10 @@ class CoordinatorCore:
         return self._leading.leads
 
     @property
+    def is_awaited(self) -> bool:
+        return self._conductor.is_awaited
+
+    @property
     def deposed(self) -> bool:
         """Another coordinator leads; this one is of no more use."""
         return self._leading.phase is Phase.DEPOSED
@@ -147,11 +151,10 @@ class CoordinatorCore:
 
     def _taken(self) -> tuple[Action, ...]:
         """All that is to be done now; what goes to the store goes with it."""
-        desk = self._desk
-        if self._leading.leads and desk.look:
+        if self._leading.leads and self._desk.look:
             self._look()
         self._write()
-        return desk.taken()
+        return self._desk.taken()
 
     # ---- the store
 
@@ -385,8 +388,7 @@ class CoordinatorCore:
         desk.look = True
         if not self._leading.leads:
             return self._gather()
-        belongs = doorstep.belongs(scene, hello)
-        if belongs and hello.highest_term > scene.term:
+        if doorstep.belongs(scene, hello) and hello.highest_term > scene.term:
             # The store will say whether another leads, or has forgotten (a restored backup).
             self._resign(None, int(hello.highest_term) + 1)
             return

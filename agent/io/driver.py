@@ -41,6 +41,7 @@ from agent.resume_words import AwaitSource, Reconnect
 from agent.save_words import RemoveState, WriteState
 from agent.transfer_words import CopyFiles, StopCopying
 from protocol.errors import NotReady
+from protocol.io.haste import Haste
 from protocol.names import AttemptId, Incarnation, NetworkName, VmName
 
 if TYPE_CHECKING:
@@ -113,6 +114,7 @@ class Driver:
         self._vm_of: dict[AttemptId, VmName] = {}
         self._fault: asyncio.Future[None] | None = None
         self._jobs: set[asyncio.Task[None]] = set()
+        self._haste = Haste()
         self._is_stopping = False
 
     async def listen(self, heartbeat_port: int, migration_port: int) -> tuple[int, int]:
@@ -143,6 +145,7 @@ class Driver:
             if self._fault.done():
                 self._fault.result()
         finally:
+            self._haste.follow(False)
             if self._alarm is not None:
                 self._alarm.cancel()
             self._beats.close()
@@ -170,7 +173,9 @@ class Driver:
         if self._core is None:
             return
         try:
-            self._perform(self._core.handle(event, boottime()))
+            wanted = self._core.handle(event, boottime())
+            self._haste.follow(self._core.attempts.are_awaited)
+            self._perform(wanted)
             self._set_alarm()
         except Exception as fault:
             self._break(fault)

@@ -15,6 +15,7 @@ from agent.io.tracker import MAP, DirtyTracker, IdleTracker, KernelTracker, MapT
 from agent.io.warm import WarmParent
 from agent.io.worker import EXIT_DONE, WorkerOrder
 from protocol.errors import NotReady
+from protocol.io.haste import Precedence, hasten
 from protocol.names import Epoch, Hold
 
 Died = Callable[[str], None]
@@ -140,6 +141,8 @@ class VmWorker:
 
     def set_holds(self, holds: Hold, epoch: Epoch | None = None) -> None:
         """All that holds the guest from now on; it obeys within its next boundary."""
+        if Hold.ATTEMPT in self.holds & ~holds and self.pid is not None and self._ended is None:
+            hasten(self.pid, Precedence.WORKER)  # for one step; before the command, which ends that
         self.holds = holds
         if epoch is not None:
             self._epoch = epoch

@@ -26,6 +26,7 @@ from agent.io.tracker import KERNEL, MarkMap
 from agent.io.userfault import track_writes, watch_missing
 from agent.turns import Turns
 from protocol.errors import ClusterError
+from protocol.io.haste import THIS_THREAD, ease
 from protocol.names import Hold, VmSpec
 from protocol.workload import block_bytes
 
@@ -89,6 +90,7 @@ class Worker:
         self._shared = shared
         self._control = shared.control
         self._written_bytes = 0
+        self._has_answered = False
         self._uffd = -1
         workload = order.spec.workload
         marks = shared.marks.marks if shared.marks else None
@@ -147,6 +149,7 @@ class Worker:
     def _plug_in(self) -> None:
         """Clients reach the guest for as long as it may run."""
         if self._adapter is not None and self._connections is not None:
+            ease(THIS_THREAD)  # many connections take longer than haste may last
             left_s = self._shared.lease.end_s - boottime_ns() / 1e9
             self._adapter.plug_in(self._connections.stored, left_s)
 
@@ -251,6 +254,9 @@ class Worker:
         """Wait for a command, at most so long, or for a client if it `is_open`; leave with the
         agent.
         """
+        if self._has_answered:  # it may have been let go in haste, which lasts for one step
+            self._has_answered = False
+            ease(THIS_THREAD)
         timeout_ms = None if longest_s is None else math.ceil(longest_s * 1000)
         for fd, _ in (self._poll_open if is_open else self._poll).poll(timeout_ms):
             if fd == self._shared.agent_fd:
@@ -261,6 +267,7 @@ class Worker:
     def _answer(self, command: Command, state: WorkerState, now_ns: int) -> None:
         self._control.answer(command.sequence, state, self._control.granted_epoch, now_ns)
         os.eventfd_write(self._shared.reply_fd, 1)
+        self._has_answered = True
 
     def _end(self, status: int, reason: str) -> int:
         self._control.set_reason(reason)

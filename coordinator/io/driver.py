@@ -39,6 +39,7 @@ from coordinator.requests import Declined, Request, Response, Unknown
 from coordinator.shown.picture import Picture
 from coordinator.store.interface import Applied, Indefinite, Row, Store, Txn
 from protocol.errors import PeerUnreachable, ProtocolError, StoreError, StoreIndefinite
+from protocol.io.haste import Haste
 from protocol.io.link import Link
 from protocol.io.outbox import Outbox
 from protocol.messages import FromAgent, Message, ToAgent
@@ -111,6 +112,7 @@ class Driver:
         self._end: asyncio.Future[None] = self._loop.create_future()
         self._timer: asyncio.Handle | None = None
         self._tick_at = 0.0
+        self._haste = Haste()
         self._link_ids = itertools.count(1)
         self._request_ids = itertools.count(1)
         self._outboxes: dict[LinkId, Outbox[ToAgent]] = {}
@@ -139,6 +141,7 @@ class Driver:
                 await self._end
         finally:
             self.stop()
+            self._haste.follow(False)
             if self._timer is not None:
                 self._timer.cancel()
 
@@ -216,6 +219,7 @@ class Driver:
             return
         try:
             self._perform(self.core.handle(event, self._clock()))
+            self._haste.follow(self.core.is_awaited)
             self._plan_tick()
         except Exception as exc:
             # Wherever the event came from, it is `run` that fails, and the program with it.

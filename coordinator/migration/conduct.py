@@ -60,6 +60,7 @@ from protocol.names import (
 )
 
 NOTHING_SEEN = Seen()
+GUEST_STANDS = (Step.LAST_PAGES, Step.STORAGE, Step.COMMIT)
 
 
 @dataclass(slots=True)
@@ -81,6 +82,14 @@ class Conductor:
         self._desk = desk
         self.attempts: dict[AttemptId, Conducted] = {}
         self.estimates = Estimates(desk)
+
+    @property
+    def is_awaited(self) -> bool:
+        """Whether a guest stands still for a decision that its nodes have not been told yet."""
+        return any(
+            under_way.step in GUEST_STANDS and not isinstance(under_way.state, Settled | Closed)
+            for under_way in self.attempts.values()
+        )
 
     # ---- beginning
 

@@ -14,6 +14,7 @@ from lab.bench.comparing import Compared, Found
 from lab.bench.figures import Spread
 from lab.bench.moving import Measured
 from lab.procfs import machine_memory_bytes
+from protocol.io.haste import may_hasten
 
 STYLE = """
 body { font: 15px/1.45 system-ui, sans-serif; max-width: 62rem; margin: 2rem auto; color: #222; }
@@ -85,7 +86,8 @@ class Machine:
         gib = machine_memory_bytes() / (1 << 30)
         text = (
             f"{os.cpu_count()} processors, {gib:.0f} GiB, {platform.system()}"
-            f" {platform.release().split('-')[0]}, Python {platform.python_version()}"
+            f" {platform.release().split('-')[0]}, Python {platform.python_version()},"
+            f" real-time priority {'allowed' if may_hasten() else 'not allowed'}"
         )
         return cls(text, os.getloadavg())
 

@@ -2,8 +2,21 @@ from dataclasses import replace
 
 import pytest
 
-from agent.events import LinkDown, LinkUp, ReserveDone, ReserveFailed, Tick
-from protocol.messages import Decided, GaveUp, Hello, Reserved
+from agent.core import AgentCore
+from agent.events import (
+    GuestResumed,
+    LinkDown,
+    LinkUp,
+    PeerLost,
+    PeerSaid,
+    ReserveDone,
+    ReserveFailed,
+    RoundLanded,
+    SourceConnected,
+    StorageDone,
+    Tick,
+)
+from protocol.messages import Decided, DeviceState, GaveUp, Hello, Reserved
 from protocol.names import AttemptId, Decision, Epoch, VmName
 from tests.agent.ground import CLUSTER, SPEC, TERM, VM, agent, life
 from tests.agent.leader import A1, living, migrate, reserve, running, said, told, welcome
@@ -129,3 +142,36 @@ def test_a_deadline_is_when_it_wants_to_be_woken() -> None:
     (message,) = said([*core.handle(Tick(), 63.0)])
     assert isinstance(message, GaveUp)
     assert message.reason == "No source connected within 60 s."
+
+
+def switching_target() -> AgentCore:
+    core = living()
+    told(core, reserve(core))
+    device = DeviceState(A1, VM, Epoch(1), 1, 7, b"", with_storage=True)
+    for event in (ReserveDone(A1), SourceConnected(A1), RoundLanded(A1, 0, 64)):
+        core.handle(event, 0.0)
+        assert not core.attempts.are_awaited
+    core.handle(PeerSaid(A1, device), 0.0)
+    return core
+
+
+def test_a_target_is_awaited_from_the_device_state_until_its_guest_runs() -> None:
+    core = switching_target()
+    for event in (StorageDone(A1), RoundLanded(A1, 1, 3)):
+        assert core.attempts.are_awaited
+        core.handle(event, 0.0)
+    told(core, Decided(CLUSTER, TERM, life("a"), A1, VM, Epoch(2), Decision.COMMITTED, ""))
+    assert core.attempts.are_awaited
+
+    core.handle(GuestResumed(VM), 0.0)
+
+    assert not core.attempts.are_awaited
+
+
+def test_who_has_given_up_is_not_awaited_though_the_attempt_is_open() -> None:
+    core = switching_target()
+
+    core.handle(PeerLost(A1, "it is gone"), 0.0)
+
+    assert A1 in core.attempts.sides
+    assert not core.attempts.are_awaited

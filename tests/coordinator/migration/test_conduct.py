@@ -144,6 +144,22 @@ def test_a_consent_of_the_source_for_the_attempts_epoch_is_committed_and_no_othe
     assert led.orders() == [], "nobody is told before it is written"
 
 
+@pytest.mark.parametrize("plan", [Commit(FIRST), Abort(FIRST, "the link broke")])
+def test_it_is_awaited_from_the_last_pages_until_the_decision_is_told(plan: Plan) -> None:
+    led = Led().travelling()
+    for step in (Step.FIRST_ROUND, Step.ROUND, Step.STOP_DECISION, Step.LAST_PAGES):
+        assert not led.conductor.is_awaited
+        led.says("a", Progress(*led.head("a"), FIRST, step, MIGRATION, 1000, 500, None))
+    assert led.conductor.is_awaited
+    led.consents()
+    assert led.conductor.is_awaited
+
+    led.stage.write(plan)
+    led.conductor.decided(FIRST)
+
+    assert not led.conductor.is_awaited
+
+
 def test_the_record_keeps_what_the_source_tells_on_the_way() -> None:
     led = Led().travelling()
     progress = Progress(*led.head("a"), FIRST, Step.ROUND, MIGRATION, 1000, 500, ROUND)

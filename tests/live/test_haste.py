@@ -1,0 +1,49 @@
+"""Who comes first for a guest that stands does so no more when it runs."""
+
+import contextlib
+import os
+from pathlib import Path
+
+import pytest
+
+from lab.cluster import until
+from lab.procfs import Process, family
+from protocol.io.haste import may_hasten
+from tests.live.cluster import live_cluster
+
+pytestmark = pytest.mark.skipif(not may_hasten(), reason="real-time priority is not allowed here")
+
+EASED = os.SCHED_OTHER | os.SCHED_RESET_ON_FORK
+"""The flag stays with a thread that has been in haste."""
+
+
+def policies(*processes: Process) -> set[int]:
+    """Of all their threads."""
+    found = set()
+    for process in processes:
+        for task in Path(f"/proc/{process.pid}/task").glob("*"):
+            with contextlib.suppress(ProcessLookupError):
+                found.add(os.sched_getscheduler(int(task.name)))
+    return found
+
+
+async def test_both_ends_the_coordinator_and_the_worker_were_in_haste_and_are_no_more(
+    tmp_path: Path, story: list[Path]
+) -> None:
+    async with live_cluster(3, tmp_path, story) as cluster:
+        before = await cluster.create("sql01", "16MiB", "node1", "wave:rate=60MB/s")
+        source, target, bystander = (node.process for node in cluster.lab.nodes)
+        (coordinator,) = (one.process for one in cluster.lab.coordinators)
+
+        record = await cluster.ended(await cluster.migrate("sql01", "node2"))
+        await cluster.online("sql01", before["steps"])
+
+        async def eased() -> bool | None:
+            found = policies(source, target, coordinator, *family(source, target))
+            return True if found == {os.SCHED_OTHER, EASED} else None
+
+        assert record["outcome"] == "completed"
+        assert await until("somebody is still in haste", eased)
+        assert {os.sched_getscheduler(one.pid) for one in (source, target, coordinator)} == {EASED}
+        assert EASED in policies(*family(target)), "its worker"
+        assert policies(bystander, *family(bystander)) == {os.SCHED_OTHER}
