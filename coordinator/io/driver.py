@@ -54,6 +54,9 @@ ROWS_AT_ONCE = 1000
 TIMER_S_MAX = 1.0
 """The loop's timers stand still while the machine is suspended and the clock of leases does not."""
 
+HASTE_S_MAX = 0.1
+"""Longer than an agent's: it begins while a post-copy names its missing pages, and mostly waits."""
+
 STOPPING = Declined(503, "stopping", "The coordinator is stopping: ask again once it is back.")
 LEFT_OPEN = Unknown("The coordinator stopped before it knew: look whether it was done.")
 
@@ -112,7 +115,7 @@ class Driver:
         self._end: asyncio.Future[None] = self._loop.create_future()
         self._timer: asyncio.Handle | None = None
         self._tick_at = 0.0
-        self._haste = Haste()
+        self._haste = Haste(HASTE_S_MAX)
         self._link_ids = itertools.count(1)
         self._request_ids = itertools.count(1)
         self._outboxes: dict[LinkId, Outbox[ToAgent]] = {}

@@ -60,7 +60,7 @@ from protocol.names import (
 )
 
 NOTHING_SEEN = Seen()
-GUEST_STANDS = (Step.LAST_PAGES, Step.STORAGE, Step.COMMIT)
+SWITCHING = (Step.STOP_DECISION, Step.PAUSE, Step.LAST_PAGES, Step.STORAGE, Step.COMMIT)
 
 
 @dataclass(slots=True)
@@ -85,9 +85,11 @@ class Conductor:
 
     @property
     def is_awaited(self) -> bool:
-        """Whether a guest stands still for a decision that its nodes have not been told yet."""
+        """Whether a guest stands still, or is about to, for a decision that is not told yet. Of a
+        post-copy nothing is heard between the stop decision and the consent.
+        """
         return any(
-            under_way.step in GUEST_STANDS and not isinstance(under_way.state, Settled | Closed)
+            under_way.step in SWITCHING and not isinstance(under_way.state, Settled | Closed)
             for under_way in self.attempts.values()
         )
 

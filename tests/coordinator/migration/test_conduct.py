@@ -145,9 +145,9 @@ def test_a_consent_of_the_source_for_the_attempts_epoch_is_committed_and_no_othe
 
 
 @pytest.mark.parametrize("plan", [Commit(FIRST), Abort(FIRST, "the link broke")])
-def test_it_is_awaited_from_the_last_pages_until_the_decision_is_told(plan: Plan) -> None:
+def test_it_is_awaited_from_the_stop_decision_until_the_decision_is_told(plan: Plan) -> None:
     led = Led().travelling()
-    for step in (Step.FIRST_ROUND, Step.ROUND, Step.STOP_DECISION, Step.LAST_PAGES):
+    for step in (Step.FIRST_ROUND, Step.ROUND, Step.STOP_DECISION):
         assert not led.conductor.is_awaited
         led.says("a", Progress(*led.head("a"), FIRST, step, MIGRATION, 1000, 500, None))
     assert led.conductor.is_awaited
