@@ -38,7 +38,8 @@ class TargetSide:
 Side = SourceSide | TargetSide
 
 Awaited = (
-    source_states.Draining
+    source_states.Pausing
+    | source_states.Draining
     | source_states.SendingLast
     | source_states.Digesting
     | source_states.AwaitingState
@@ -192,8 +193,8 @@ class Attempts:
 
     @property
     def are_awaited(self) -> bool:
-        """Whether a guest stands still for one of them."""
-        return any(isinstance(side.state, Awaited) for side in self.sides.values())
+        """Whether a guest stands still for one of them, or is about to."""
+        return any(_is_awaited(side) for side in self.sides.values())
 
     # ---- events
 
@@ -331,6 +332,12 @@ class Attempts:
             )
             for attempt, side in sorted(self.sides.items())
         )
+
+
+def _is_awaited(side: Side) -> bool:
+    if isinstance(side.state, target_states.Receiving):
+        return side.state.is_awaited
+    return isinstance(side.state, Awaited)
 
 
 def _is_moving(side: Side) -> bool:

@@ -92,6 +92,7 @@ from protocol.messages import (
     RoundEnded,
     RoundReceived,
     StateReceived,
+    StopDecided,
     StorageOpened,
 )
 from protocol.names import Decision, Epoch, Hold, NetworkName, Step
@@ -300,7 +301,8 @@ def _stopped(trip: Trip, order: Migrate, here: Here, now: float) -> Next:
     if not here.linked:
         return Ready(calm, now), (told, *freed)
     after, actions = pause(calm, order, here, now)
-    return after, (told, *actions, *freed)
+    warned = SayToPeer(order.attempt, StopDecided(order.attempt))
+    return after, (warned, told, *actions, *freed)
 
 
 def _paused(switch: Switch, paused: GuestPaused, order: Migrate, here: Here, now: float) -> Next:

@@ -95,6 +95,7 @@ from protocol.messages import (
     RoundEnded,
     RoundReceived,
     StateReceived,
+    StopDecided,
     StorageOpened,
 )
 from protocol.names import Decision, Epoch, Verify
@@ -138,7 +139,9 @@ def step(state: State, event: Event, order: Reserve, here: Here, now: float) -> 
         case Listening(), SourceConnected():
             return Receiving(), ()
         case Receiving(), RoundLanded(_, number, pages):
-            return Receiving(number), (_round_received(order, number, pages),)
+            return Receiving(number, state.is_awaited), (_round_received(order, number, pages),)
+        case Receiving(landed), PeerSaid(_, StopDecided()):
+            return Receiving(landed, is_awaited=True), ()
         case Receiving(landed), PeerSaid(_, DeviceState(digest=b"", with_storage=True) as device):
             return Opening() if landed >= device.round else Preparing(device), (_open(order),)
         case Receiving(landed), PeerSaid(_, DeviceState() as device):

@@ -41,9 +41,12 @@ class Listening:
 
 @dataclass(frozen=True, slots=True)
 class Receiving:
-    """S5 to S9: pages land. `landed` is the last round of which all have."""
+    """S5 to S9: pages land. `landed` is the last round of which all have. `is_awaited`: the source
+    has decided to stop, so its guest stands still for those that come.
+    """
 
     landed: int = -1
+    is_awaited: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -141,8 +141,8 @@ class VmWorker:
 
     def set_holds(self, holds: Hold, epoch: Epoch | None = None) -> None:
         """All that holds the guest from now on; it obeys within its next boundary."""
-        if Hold.ATTEMPT in self.holds & ~holds and self.pid is not None and self._ended is None:
-            hasten(self.pid, Precedence.WORKER)  # for one step; before the command, which ends that
+        if Hold.ATTEMPT in self.holds ^ holds and self.pid is not None and self._ended is None:
+            hasten(self.pid, Precedence.WORKER)  # before the command, whose answer ends that
         self.holds = holds
         if epoch is not None:
             self._epoch = epoch

@@ -156,6 +156,7 @@ class Worker:
     def _pull_out(self) -> None:
         """Before it is said that the guest stands: its connections lie in its pages then."""
         if self._adapter is not None and self._connections is not None:
+            ease(THIS_THREAD)  # as in `_plug_in`
             self._adapter.pull_out(self._connections.store, self._connections.room_bytes)
 
     def _track(self) -> None:
@@ -254,7 +255,7 @@ class Worker:
         """Wait for a command, at most so long, or for a client if it `is_open`; leave with the
         agent.
         """
-        if self._has_answered:  # it may have been let go in haste, which lasts for one step
+        if self._has_answered:  # it may have been told in haste, which lasts for one step
             self._has_answered = False
             ease(THIS_THREAD)
         timeout_ms = None if longest_s is None else math.ceil(longest_s * 1000)

@@ -27,6 +27,7 @@ from protocol.messages.migration import (
     RoundEnded,
     RoundReceived,
     StateReceived,
+    StopDecided,
     StorageOpened,
 )
 from protocol.messages.orders import (
@@ -223,6 +224,7 @@ MigrationMessage = (
     | Greeted
     | RoundEnded
     | RoundReceived
+    | StopDecided
     | DeviceState
     | StateReceived
     | OpenStorage
@@ -357,6 +359,7 @@ __all__ = [
     "Spread",
     "StartVm",
     "StateReceived",
+    "StopDecided",
     "StopVm",
     "StorageDecided",
     "StorageMirrored",

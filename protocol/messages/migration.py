@@ -68,6 +68,13 @@ class RoundReceived:
 
 
 @dataclass(frozen=True, slots=True)
+class StopDecided:
+    """S7 of a pre-copy: the guest is paused next, and waits for the round that follows."""
+
+    attempt: AttemptId
+
+
+@dataclass(frozen=True, slots=True)
 class DeviceState:
     """S9: what of the VM is not in its pages, and what its memory must be now (`digest`, empty
     if not verified). `with_storage`: it asks for S10, too, and `StorageOpened` answers both.

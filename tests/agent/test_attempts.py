@@ -2,8 +2,10 @@ from dataclasses import replace
 
 import pytest
 
+from agent.actions import SayToPeer, SetHolds
 from agent.core import AgentCore
 from agent.events import (
+    Connected,
     GuestResumed,
     LinkDown,
     LinkUp,
@@ -12,13 +14,23 @@ from agent.events import (
     ReserveDone,
     ReserveFailed,
     RoundLanded,
+    RoundSent,
     SourceConnected,
     StorageDone,
     Tick,
 )
-from protocol.messages import Decided, DeviceState, GaveUp, Hello, Reserved
+from protocol.messages import (
+    Decided,
+    DeviceState,
+    GaveUp,
+    Hello,
+    Reserved,
+    RoundReceived,
+    RoundRecord,
+    StopDecided,
+)
 from protocol.names import AttemptId, Decision, Epoch, VmName
-from tests.agent.ground import CLUSTER, SPEC, TERM, VM, agent, life
+from tests.agent.ground import CLUSTER, LAN, SPEC, TERM, VM, agent, life
 from tests.agent.leader import A1, living, migrate, reserve, running, said, told, welcome
 
 
@@ -144,14 +156,41 @@ def test_a_deadline_is_when_it_wants_to_be_woken() -> None:
     assert message.reason == "No source connected within 60 s."
 
 
-def switching_target() -> AgentCore:
+def test_a_source_is_awaited_from_the_stop_decision_and_tells_its_target_before_the_pause() -> None:
+    core = running(living())
+    told(core, migrate(core))
+    for event in (Connected(A1, LAN), RoundSent(A1, RoundRecord(0, 64, 0, 4096, 0.1, 0))):
+        core.handle(event, 0.0)
+        assert not core.attempts.are_awaited
+
+    first, *_, last = core.handle(PeerSaid(A1, RoundReceived(A1, 0, 64)), 0.0)
+
+    assert first == SayToPeer(A1, StopDecided(A1))
+    assert isinstance(last, SetHolds)
+    assert core.attempts.are_awaited
+
+
+def receiving_target() -> AgentCore:
     core = living()
     told(core, reserve(core))
-    device = DeviceState(A1, VM, Epoch(1), 1, 7, b"", with_storage=True)
     for event in (ReserveDone(A1), SourceConnected(A1), RoundLanded(A1, 0, 64)):
         core.handle(event, 0.0)
         assert not core.attempts.are_awaited
-    core.handle(PeerSaid(A1, device), 0.0)
+    return core
+
+
+def test_a_target_is_awaited_from_the_stop_decision_also_if_the_last_pages_come_first() -> None:
+    core = receiving_target()
+
+    assert core.handle(PeerSaid(A1, StopDecided(A1)), 0.0) == []
+    assert core.attempts.are_awaited
+    core.handle(RoundLanded(A1, 1, 3), 0.0)
+    assert core.attempts.are_awaited
+
+
+def switching_target() -> AgentCore:
+    core = receiving_target()
+    core.handle(PeerSaid(A1, DeviceState(A1, VM, Epoch(1), 1, 7, b"", with_storage=True)), 0.0)
     return core
 
 

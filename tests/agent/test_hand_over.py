@@ -267,7 +267,7 @@ def test_the_guest_runs_exactly_once_when_nothing_is_lost(decision: Decision) ->
 @pytest.mark.parametrize("decision", DECISIONS)
 def test_the_guest_runs_exactly_once_wherever_the_connection_is_lost(decision: Decision) -> None:
     crossings = undisturbed(decision).crossings
-    assert crossings == 11
+    assert crossings == 12
 
     for cut_at in range(1, crossings + 1):
         world = World(decision, cut_at=cut_at)

@@ -339,7 +339,7 @@ def test_a_migration_that_meets_no_trouble() -> None:
     assert actions == (SayToPeer(A, RoundEnded(A, 0, 64)),)
 
     state, actions = step(state, PeerSaid(A, RoundReceived(A, 0, 64)), ORDER, here(), 1.0)
-    told, hold = actions
+    _, told, hold = actions
     assert isinstance(told, Tell)
     assert isinstance(told.message, Progress)
     assert told.message.reason == "The 3 pages that are left travel within 38 ms."

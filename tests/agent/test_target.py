@@ -80,6 +80,7 @@ from protocol.messages import (
     RoundEnded,
     RoundReceived,
     StateReceived,
+    StopDecided,
     StorageOpened,
 )
 from protocol.names import AttemptId, Decision, Epoch, Hold, Step, Verify
@@ -119,6 +120,7 @@ BEFORE_PREPARED: list[State] = [
 STATES: list[State] = [
     *BEFORE_PREPARED,
     Receiving(1),
+    Receiving(0, is_awaited=True),
     Prepared(),
     Prepared(lost=True),
     Resuming(CAME, Epoch(5), 1.0),
@@ -142,6 +144,7 @@ SAID: list[MigrationMessage] = [
     MissingPages(A, 0, b"\x0f"),
     MissingNamed(A),
     RoundEnded(A, 1, 3),
+    StopDecided(A),
     OpenStorage(A, E),
     Abandoned(A, "cancelled"),
     StorageOpened(A),
@@ -229,7 +232,7 @@ def test_every_event_in_every_state_is_decided_or_refused_on_purpose() -> None:
         refused |= no
 
     assert refused == REFUSED
-    said = {"DeviceState", "MissingNamed", "MissingPages", "OpenStorage", "StorageOpened"}
+    said = {"DeviceState", "OpenStorage", "StorageOpened", *IN_ROUNDS}
     assert moves == declared(MOVES, said) - IN_TURN | TWICE
     assert {type(event) for event in EVENTS} == set(get_args(Event)), "a new event needs a row"
     assert {type(state) for state in STATES} == set(get_args(State)), "a new state needs a row"
@@ -238,7 +241,8 @@ def test_every_event_in_every_state_is_decided_or_refused_on_purpose() -> None:
 HASTY = Limits(resume_grace_s=0.0)
 """A node that never lets a source in again."""
 
-IN_TURN = {("Receiving", said, "GivenUp") for said in ("MissingPages", "MissingNamed")}
+IN_ROUNDS = ("MissingPages", "MissingNamed", "StopDecided")
+IN_TURN = {("Receiving", said, "GivenUp") for said in IN_ROUNDS}
 """Told while pages come, it changes no state."""
 
 TWICE = {("Received", "DeviceState", "GivenUp")}

@@ -6,9 +6,12 @@ from pathlib import Path
 
 import pytest
 
+from agent.events import GuestPaused
 from lab.cluster import until
 from lab.procfs import Process, family
 from protocol.io.haste import may_hasten
+from protocol.names import Hold, Workload
+from tests.agent.io.machine import VM, E, machines, spec_of, with_guest
 from tests.live.cluster import live_cluster
 
 pytestmark = pytest.mark.skipif(not may_hasten(), reason="real-time priority is not allowed here")
@@ -47,3 +50,24 @@ async def test_both_ends_the_coordinator_and_the_worker_were_in_haste_and_are_no
         assert {os.sched_getscheduler(one.pid) for one in (source, target, coordinator)} == {EASED}
         assert EASED in policies(*family(target)), "its worker"
         assert policies(bystander, *family(bystander)) == {os.SCHED_OTHER}
+
+
+@pytest.mark.parametrize(
+    ("hold", "policy"), [(Hold.ATTEMPT, EASED), (Hold.OPERATOR, os.SCHED_OTHER)]
+)
+async def test_a_worker_is_told_to_stand_in_haste_for_a_switch_alone_and_ends_that_itself(
+    tmp_path: Path, hold: Hold, policy: int
+) -> None:
+    async with machines(tmp_path) as (one, _):
+        await with_guest(one, spec_of(4 << 20, Workload("wave")))
+        worker = one.vms[VM].worker
+        assert worker is not None
+
+        one.vms.set_holds(VM, E, hold)
+        await one.heard(GuestPaused)
+
+        async def has_it() -> bool | None:
+            assert worker.pid is not None
+            return os.sched_getscheduler(worker.pid) == policy or None
+
+        assert await until("the worker has another policy", has_it)
