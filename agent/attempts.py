@@ -52,7 +52,7 @@ Awaited = (
     | target_states.Resuming
 )
 """The states in which a guest stands until this side has done its part, or heard the decision. The
-target of a post-copy is in some of them a moment before the pause.
+target of a post-copy is in some of them a moment before the pause; `Receiving` says it by itself.
 """
 
 

@@ -13,6 +13,7 @@ coordinator -> agent 2     Reserve      S3: memory for sql01, attempt 7, epoch 3
            <- agent 2      Reserved     there is room, and I listen
 coordinator -> agent 1     Migrate      S4: to agent 2, over these networks, with this token
 agent 1    -> agent 2      Greeting     on each connection; then pages, RoundEnded, round by round
+agent 1    -> agent 2      StopDecided  S7: the guest is paused next
 agent 1    -> agent 2      DeviceState  S9: the rest, and what the memory must be now
            <- agent 2      ...Received  it is; then OpenStorage and StorageOpened (S10)
 agent 1    -> coordinator  Consented    I shall not decide alone any more

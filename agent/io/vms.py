@@ -289,7 +289,7 @@ class Vms:
         if vm is None or vm.worker is None or vm.is_ending:
             return
         if Hold.ATTEMPT in holds & ~vm.holds:
-            os.sched_yield()  # who was just told of the pause need not be heard during it
+            os.sched_yield()  # without haste: who was told of the pause reads that before it
         ordered_s = boottime()
         was, vm.holds = vm.holds, holds
         if vm.disk is not None:
