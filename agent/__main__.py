@@ -13,7 +13,7 @@ from protocol.installation import READY, Edition, ways_named
 from protocol.processors import PROCESSORS, USUAL
 
 if TYPE_CHECKING:
-    from agent.io.outgoing import Source
+    from agent.migration.io.source import Source
 
 
 def options() -> argparse.Namespace:

@@ -5,18 +5,19 @@ returned.
 from dataclasses import dataclass
 
 from agent.config import Limits
-from agent.copy_record import DatabaseCopy
-from agent.disk_words import DiskAction
-from agent.measure_words import TakeMeasure
+from agent.migration.postcopy.events import LoseVm, PullAction
+from agent.migration.reconnect_events import AwaitSource, Reconnect
 from agent.node_record import NodeRecord as NodeRecord
 from agent.policies import Shelf
-from agent.pull_words import LoseVm, PullAction
-from agent.resume_words import AwaitSource, Reconnect
-from agent.save_words import SaveAction
-from agent.transfer_words import TransferAction
-from agent.witness_record import WitnessRecord
+from agent.storage.events import DiskAction
+from agent.validation.actions import TakeMeasure
+from agent.vm.export_events import TransferAction
+from agent.vm.save_events import SaveAction
+from agent.witness.db_copy_record import DatabaseCopy
+from agent.witness.record import WitnessRecord
 from protocol import messages
 from protocol.messages import FromAgent, HeartbeatMessage, MigrationMessage
+from protocol.migration_options import Travel
 from protocol.names import (
     AttemptId,
     ClusterId,
@@ -31,7 +32,6 @@ from protocol.names import (
     VmSpec,
     Witness,
 )
-from protocol.travel import Travel
 
 
 @dataclass(frozen=True, slots=True)

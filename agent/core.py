@@ -3,7 +3,7 @@
 from dataclasses import replace
 from functools import partial
 
-from agent import events, kept_image, questions, saving, storage_moves, words
+from agent import events, queries, reports
 from agent.actions import (
     Action,
     CloseLink,
@@ -15,24 +15,27 @@ from agent.actions import (
     SetLease,
     Tell,
 )
-from agent.attempts import Attempts
-from agent.authority import refusal, silence_max_s
 from agent.config import AgentConfig
-from agent.copies import Shelf
-from agent.disk_words import DiskEvent
 from agent.events import BeatReceived, Event, Tick, Told, WitnessEvent
-from agent.heartbeat import Heartbeats
-from agent.lease import NO_LEASE
-from agent.moves import DeadlinePassed, LeaderHeard
-from agent.patience import Patience
-from agent.pledges import Pledges, forgotten, is_brand_new
-from agent.save_words import StateNotWritten, StateWritten
-from agent.storage import Storage
-from agent.transfer_words import FilesCopied, FilesCopying
-from agent.transfers import Transfers
-from agent.views import Verdict, Views
-from agent.vms import Outcome, Vms
-from agent.witness import Carrier
+from agent.membership.authority import refusal, silence_max_s
+from agent.membership.heartbeat import Heartbeats
+from agent.membership.lease import NO_LEASE
+from agent.membership.restart_wait import Pledges, forgotten, is_brand_new
+from agent.membership.timeout import Patience
+from agent.membership.views import Verdict, Views
+from agent.memory import image_cache
+from agent.migration.attempts import Attempts
+from agent.migration.context import DeadlinePassed, LeaderHeard
+from agent.storage.events import DiskEvent
+from agent.storage.machine import Storage
+from agent.storage.vdisk import move_dispatch
+from agent.vm import save
+from agent.vm.export import Transfers
+from agent.vm.export_events import FilesCopied, FilesCopying
+from agent.vm.registry import Outcome, Vms
+from agent.vm.save_events import StateNotWritten, StateWritten
+from agent.witness.db_copy import Shelf
+from agent.witness.voter import Carrier
 from protocol.messages import (
     Arbitrate,
     CancelTransfer,
@@ -81,14 +84,14 @@ class AgentCore:
         self.heartbeats = Heartbeats(config.node, incarnation, networks)
         waits_s = max(record.timing.outlast_s, record.outlast_s)
         self.views = Views(config.node, incarnation, record.view, now + waits_s)
-        cluster = words.cluster_of(self)
+        cluster = reports.cluster_of(self)
         self.carrier = Carrier(config.node, incarnation, cluster, record.votes, record.timing)
         self.shelf = Shelf(incarnation)
         self.storage = Storage(incarnation)
         self.vms = Vms()
         self.transfers = Transfers(set(), {})
         self.attempts = Attempts(
-            self.vms, config.memory_bytes, config.limits, partial(words.here, self)
+            self.vms, config.memory_bytes, config.limits, partial(reports.here, self)
         )
         self._born_s = now
         self._is_brand_new = is_brand_new(record)
@@ -110,7 +113,7 @@ class AgentCore:
             return []
         if type(event) is BeatReceived:
             return self._beat_received(event, now)
-        out = words.said(self, self._handle(event, now))
+        out = reports.said(self, self._handle(event, now))
         if not self.vms.has_guests:
             self._grace.since_s = now
         self._put_witness(out, now)
@@ -151,7 +154,7 @@ class AgentCore:
                 self._lose_leader()
                 self._is_linked = True
                 self._witness_told = self.carrier.status(now)
-                return [Tell(words.hello(self, now))]
+                return [Tell(reports.hello(self, now))]
             case events.LinkDown():
                 self._lose_leader()
                 self.shelf.link_lost()
@@ -173,20 +176,20 @@ class AgentCore:
                 return [*told, *self.attempts.feed(attempt, event, now)]
             case events.GuestPaused(vm) | events.GuestSettled(vm):
                 self.vms.paused(event)
-                return [*saving.stands(self.vms, event), *self.attempts.feed_vm(vm, event, now)]
+                return [*save.stands(self.vms, event), *self.attempts.feed_vm(vm, event, now)]
             case FilesCopying() | FilesCopied():
                 return [*self.transfers.happened(event)]
             case StateWritten() | StateNotWritten():
-                return saving.happened(self.vms, event)
+                return save.happened(self.vms, event)
             case events.DiskStuck() | events.DiskFlows() | events.DiskGone() | events.DiskRefused():
                 return self.vms.disk_turned(event, self.attempts.moves(event.vm))
             case events.StorageCopied() | events.StorageStands() | events.MirrorFailed():
-                return storage_moves.happened(self.vms, event)
+                return move_dispatch.happened(self.vms, event)
             case events.GuestResumed(vm):
                 self.vms.resumed(event)
                 # So that the next report does not tell of a guest that nobody has looked at yet.
                 return [ObserveGuests(), *self.attempts.feed_vm(vm, event, now)]
-            case events.GuestObserved() | kept_image.ImagesKept():
+            case events.GuestObserved() | image_cache.ImagesKept():
                 return self.vms.observed(event)
             case events.Answered(answer):
                 return [Tell(answer)]
@@ -232,7 +235,7 @@ class AgentCore:
             case ProposeView(term=term, view=view):
                 return self._view_proposed(term, view, now)
             case Ping(seq=seq):
-                pong = Tell(words.pong(self, seq, now))
+                pong = Tell(reports.pong(self, seq, now))
                 again = self._storage_again() if seq % REPORT_EVERY_PINGS == 0 else []
                 return [pong, *([ObserveGuests()] if self.vms.vms else []), *again]
             case StartVm(vm=vm, epoch=epoch, spec=spec):
@@ -242,7 +245,7 @@ class AgentCore:
             case TransferFiles() | CancelTransfer():
                 return [*self.transfers.told(message)]
             case SaveVm() | DropState():
-                return saving.told(self.vms, message, self.attempts.moves(message.vm))
+                return save.told(self.vms, message, self.attempts.moves(message.vm))
             case Reserve():
                 return self.attempts.reserve(message, now)
             case Migrate():
@@ -250,7 +253,7 @@ class AgentCore:
             case Decided():
                 return self.attempts.decided(message, now)
             case _ if isinstance(message, Question):
-                return questions.told(self, message)
+                return queries.told(self, message)
             case Arbitrate(cluster=cluster, votes=votes):
                 self.carrier.ask(votes, cluster, now)
                 return []
@@ -264,7 +267,7 @@ class AgentCore:
             case FailVm(vm=vm, epoch=epoch):
                 return self.attempts.stop(vm, epoch, now, "The coordinator found it failed.")
             case MoveStorage() | StorageDecided():
-                return storage_moves.told(self.vms, message)
+                return move_dispatch.told(self.vms, message)
             case _:
                 return self.storage.told(message)
 
@@ -288,7 +291,7 @@ class AgentCore:
         return out
 
     def _storage_again(self) -> Outcome:
-        return [*self.storage.welcomed(), *storage_moves.again(self.vms)]
+        return [*self.storage.welcomed(), *move_dispatch.again(self.vms)]
 
     def _silent_s(self) -> float:
         """When the leader will have been silent for too long; one that never welcomed this agent
@@ -324,7 +327,7 @@ class AgentCore:
             case Verdict.PENDING:
                 return self._adopt_ready(now)
             case Verdict.ADOPTED:
-                return [Tell(words.view_acked(self))]
+                return [Tell(reports.view_acked(self))]
             case Verdict.LEFT_OUT | Verdict.NOT_IN_YET:
                 # A leader shows a view to its members and to those whom it left out, and to nobody
                 # else: this life was in one that held, even if its word of that never came.
@@ -339,14 +342,14 @@ class AgentCore:
         if view is None:
             return []
         self.heartbeats.promises.forget_old(now)
-        self.carrier.live_by(view, words.cluster_of(self), now)
+        self.carrier.live_by(view, reports.cluster_of(self), now)
         self.heartbeats.carried_until_s = self.carrier.usable_until_s
-        self.heartbeats.live_by(view, words.cluster_of(self), self.record.timing, now)
+        self.heartbeats.live_by(view, reports.cluster_of(self), self.record.timing, now)
         record = replace(self.record, view=view.number, votes=view.votes)
         names = ", ".join(member.node for member in view.members)
         note = Note("info", f"Living by view {view.number}: {names}.")
         lived = [*self._persist(record), *self.storage.live_by(view), note]
-        return [*lived, Tell(words.view_acked(self)), *self.attempts.live_by(view, now)]
+        return [*lived, Tell(reports.view_acked(self)), *self.attempts.live_by(view, now)]
 
     def _off_s(self) -> float:
         """When guests that are paused for want of a lease are turned off. A node without guests has
@@ -387,7 +390,7 @@ class AgentCore:
         if reason:
             return [Note("warning", f"The witness cannot be used: {reason}.")]
         if view is not None and not did_vouch and self.carrier.vouches_for(view):
-            return [Tell(words.view_acked(self))] if self._leader is not None else []
+            return [Tell(reports.view_acked(self))] if self._leader is not None else []
         return []
 
     def _put_witness(self, out: list[Action], now: float) -> None:
@@ -396,4 +399,4 @@ class AgentCore:
         if self._is_over or not self._is_linked or status is None or status == self._witness_told:
             return
         self._witness_told = status
-        out.append(Tell(words.witness_changed(self, status)))
+        out.append(Tell(reports.witness_changed(self, status)))

@@ -3,14 +3,14 @@
 from dataclasses import dataclass
 
 from agent.actions import FetchCopy, StoreCopy
-from agent.copy_record import DatabaseCopy
-from agent.disk_words import DiskEvent
-from agent.kept_image import ImagesKept
-from agent.pull_words import PullEvent
-from agent.resume_words import ResumeEvent
-from agent.save_words import SaveEvent
-from agent.transfer_words import TransferEvent
-from agent.witness_record import WitnessRecord
+from agent.memory.image_cache import ImagesKept
+from agent.migration.postcopy.events import PullEvent
+from agent.migration.reconnect_events import ResumeEvent
+from agent.storage.events import DiskEvent
+from agent.vm.export_events import TransferEvent
+from agent.vm.save_events import SaveEvent
+from agent.witness.db_copy_record import DatabaseCopy
+from agent.witness.record import WitnessRecord
 from protocol.messages import (
     HeartbeatMessage,
     MigrationMessage,

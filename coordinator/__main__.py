@@ -15,10 +15,10 @@ import structlog
 import uvloop
 
 from coordinator.config import Network
-from coordinator.io import backup
-from coordinator.io.etcd import check_prefix
-from coordinator.io.etcd_gateway import check_endpoint
 from coordinator.io.program import Settings, run
+from coordinator.store.io import sqlite_backup
+from coordinator.store.io.etcd import check_prefix
+from coordinator.store.io.etcd_gateway import check_endpoint
 from protocol.errors import ClusterError
 from protocol.names import NetworkName, Timing
 
@@ -192,8 +192,8 @@ def _log_to_stderr(level: str, form: str) -> None:
 def main(args: Sequence[str] | None = None) -> int:
     os.umask(0o077)
     given = sys.argv[1:] if args is None else list(args)
-    if given[:1] and given[0] in backup.WORDS:
-        return backup.main(given)
+    if given[:1] and given[0] in sqlite_backup.WORDS:
+        return sqlite_backup.main(given)
     asked = parser()
     words = asked.parse_args(given)
     try:

@@ -3,10 +3,10 @@
 from collections.abc import Sequence
 from typing import assert_never
 
-from coordinator import asking
+from coordinator import dispatch
 from coordinator.actions import Action, CloseLink
 from coordinator.config import CoordinatorConfig
-from coordinator.desk import Desk, Tell
+from coordinator.eventlog import entries
 from coordinator.events import (
     Answered,
     Asked,
@@ -23,28 +23,28 @@ from coordinator.events import (
     WorkId,
 )
 from coordinator.groups.failback import Failback
-from coordinator.groups.tending import Tending
-from coordinator.leadership import doorstep, leading, staleness
+from coordinator.groups.reconciler import Tending
+from coordinator.leadership import hello_checks, leading, staleness
+from coordinator.leadership.db_copy import CopyKeeper
+from coordinator.leadership.db_restore import Revival
 from coordinator.leadership.leading import Leading, Phase
-from coordinator.leadership.reception import Reception
-from coordinator.leadership.revival import Revival
+from coordinator.leadership.registration import Reception
 from coordinator.membership import removing, views
 from coordinator.membership.agents import Agent
 from coordinator.membership.forming import Form
 from coordinator.membership.properties import Configure
-from coordinator.migration.conduct import Conductor
 from coordinator.migration.draining import Draining
+from coordinator.migration.orchestrator import Conductor
 from coordinator.networks.network_watch import NetworkWatch
-from coordinator.pen import Dropped, Lost, Outcome, Written
+from coordinator.on_commit import Aftermath, NodeAnswer
+from coordinator.quorum import force
 from coordinator.requests import Declined, ForceQuorum, Request, Unknown
-from coordinator.scene import Scene
-from coordinator.shown import chronicle
-from coordinator.shown.picture import Picture, picture_of
-from coordinator.storage.disk_watch import DiskWatch
-from coordinator.store.copies import CopyKeeper
+from coordinator.status.snapshot import Picture, picture_of
+from coordinator.storage.disks.reconciler import DiskWatch
 from coordinator.store.interface import Result
-from coordinator.votes import forcing
-from coordinator.written import Aftermath, NodeAnswer
+from coordinator.txn.context import Desk, Tell
+from coordinator.txn.state import Scene
+from coordinator.txn.writer import Dropped, Lost, Outcome, Written
 from protocol.messages import (
     CopyKept,
     CopyOffered,
@@ -80,7 +80,7 @@ class CoordinatorCore:
         self._looks = (*guests, *moves, self._networks.tick, self._storage.tick)
         self._ping_at = float("inf")
         self._ping_seq = 0
-        self._resigned: chronicle.Note | None = None
+        self._resigned: entries.Note | None = None
         self._store_heard_at = now
         """When the store last confirmed that this coordinator's term stands."""
 
@@ -201,7 +201,7 @@ class CoordinatorCore:
                 case Dropped(plan, why):
                     self._aftermath.dropped(plan, why)
                     self._revival.dropped(plan)
-                    if isinstance(plan, forcing.Force):
+                    if isinstance(plan, force.Force):
                         self._resign(None, int(scene.term) + 1)
                         return
                 case Lost():
@@ -220,7 +220,7 @@ class CoordinatorCore:
         desk, scene = self._desk, self._desk.scene
         scene.lead()
         self._ping_at = self._store_heard_at = scene.now
-        notes = [chronicle.leader_began(scene.config.leader, scene.term)]
+        notes = [entries.leader_began(scene.config.leader, scene.term)]
         if self._resigned is not None:
             notes.insert(0, self._resigned)
             self._resigned = None
@@ -234,7 +234,7 @@ class CoordinatorCore:
             self._reception.greet(agent)
         desk.look = True
 
-    def _resign(self, why: chronicle.Note | None, at_least: int) -> None:
+    def _resign(self, why: entries.Note | None, at_least: int) -> None:
         """Decide nothing more; agents say Hello anew before anything is decided again."""
         self._resigned = why
         self._let_go("the coordinator resigned: say Hello anew")
@@ -246,7 +246,7 @@ class CoordinatorCore:
     def _let_go(self, reason: str) -> None:
         desk = self._desk
         for plan, begun in desk.pen.clear():
-            request = asking.asker_of(plan)
+            request = dispatch.asker_of(plan)
             if begun:
                 sentence = "The coordinator stopped leading meanwhile: look before you ask again."
                 desk.answer(request, Unknown(sentence))
@@ -268,11 +268,11 @@ class CoordinatorCore:
 
     def _asked(self, request: RequestId, body: Request) -> None:
         if self._leading.leads:
-            self._desk.pen.put(asking.plan_for(request, body))
+            self._desk.pen.put(dispatch.plan_for(request, body))
         elif isinstance(body, ForceQuorum) and self._leading.phase is Phase.GATHERING:
-            refusal = forcing.why_not_forced(self._desk.scene, body)
+            refusal = force.why_not_forced(self._desk.scene, body)
             if refusal is None:
-                self._leading.force = forcing.Force(request, body)
+                self._leading.force = force.Force(request, body)
                 self._gather()
             self._desk.answer(None if refusal is None else request, refusal or self._not_now())
         else:
@@ -315,7 +315,7 @@ class CoordinatorCore:
             desk.pen.put(views.MarkHeld(row.view.number))
         elif views.wanted(desk.scene) is not None:
             desk.pen.put(views.ProposeNext())
-        elif (plan := forcing.revote(desk.scene)) is not None:
+        elif (plan := force.revote(desk.scene)) is not None:
             desk.pen.put(plan)
 
     # ---- agents
@@ -347,7 +347,7 @@ class CoordinatorCore:
             self._reception.told(agent, message)
 
     def _witness_told(self, agent: Agent, status: WitnessStatus) -> None:
-        if not doorstep.witness_can_be(self._desk.scene, status):
+        if not hello_checks.witness_can_be(self._desk.scene, status):
             return
         agent.witness = status
         self._desk.look = True
@@ -363,13 +363,13 @@ class CoordinatorCore:
             return
         staleness.learn_numbers(scene)
         if missing := staleness.unheard(scene):
-            self._resign(chronicle.store_is_stale(missing), int(scene.term) + 1)
+            self._resign(entries.store_is_stale(missing), int(scene.term) + 1)
         else:
             self._desk.pen.put(views.ProposeAgain())
 
     def _pong(self, agent: Agent, pong: Pong) -> None:
         scene = self._desk.scene
-        if pong.term != scene.term or not doorstep.witness_can_be(scene, pong.witness):
+        if pong.term != scene.term or not hello_checks.witness_can_be(scene, pong.witness):
             return
         if agent.pong(pong, scene.now):
             self._desk.look = True
@@ -388,7 +388,7 @@ class CoordinatorCore:
         desk.look = True
         if not self._leading.leads:
             return self._gather()
-        if doorstep.belongs(scene, hello) and hello.highest_term > scene.term:
+        if hello_checks.belongs(scene, hello) and hello.highest_term > scene.term:
             # The store will say whether another leads, or has forgotten (a restored backup).
             self._resign(None, int(hello.highest_term) + 1)
             return

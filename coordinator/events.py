@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import NewType
 
-from coordinator.neighbours import Neighbours
+from coordinator.multicluster.neighbours import Neighbours
 from coordinator.requests import Request
 from coordinator.store.interface import Result, Row
 from protocol.messages import FromAgent

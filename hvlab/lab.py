@@ -163,7 +163,7 @@ class Lab:
         within_s: float = WITHIN_S,
         **more: Any,
     ) -> Vm:
-        """A new VM, once it is online. `more` are further fields of `POST /vms` in docs/api.md.
+        """A new VM, once it is online. `more` are further fields of `POST /vms` in docs/reference/api.md.
 
         ```python
         vm = await lab.create_vm("sql01", "64MiB", workload="hotspot:rate=50MB/s,set=16MiB")
@@ -192,7 +192,7 @@ class Lab:
         self, vm: str, to: str | None = None, *, within_s: float = 120.0, **how: Any
     ) -> Migration:
         """Move a running VM; how that went, also if it failed. `how` are further fields of
-        `POST /vms/{vm}/migrate` in docs/api.md. `Refused` if it may not begin.
+        `POST /vms/{vm}/migrate` in docs/reference/api.md. `Refused` if it may not begin.
 
         ```python
         moved = await lab.migrate("sql01", to="node2", verify="full")
@@ -246,7 +246,7 @@ class Lab:
 
     async def events(self, *, after: int = 0, **filters: str | int) -> list[Event]:
         """The event log behind the index `after`, oldest first. `filters` are those of `GET /log`
-        in docs/api.md.
+        in docs/reference/api.md.
 
         ```python
         assert [event.node for event in await lab.events(id=1135)] == ["node1"]

@@ -4,12 +4,12 @@ import functools
 
 import typer
 
+from cli.app import FAMILIES as SHELL_FAMILIES
+from cli.app import build
+from cli.errors import ShellError
+from cli.io import runner
 from lab.commands.labs import find_api
 from lab.errors import LabError
-from shell.app import FAMILIES as SHELL_FAMILIES
-from shell.app import build
-from shell.errors import ShellError
-from shell.io import desk
 
 FAMILIES = {
     **SHELL_FAMILIES,
@@ -37,7 +37,7 @@ def program(word: str = "") -> typer.Typer:
 
 
 def main() -> None:
-    desk.main(program, desk.LiveDesk(find_api), (ShellError, LabError))
+    runner.main(program, runner.LiveDesk(find_api), (ShellError, LabError))
 
 
 if __name__ == "__main__":

@@ -6,19 +6,19 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Collection
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
-from lab.disk_forming import add_disks
+from cli.errors import Declined
+from cli.io.client import Client
+from lab.deploy.form_cluster import form
+from lab.deploy.form_disks import add_disks
+from lab.deploy.launch import Programs
+from lab.deploy.leaders import leading_api
+from lab.deploy.supervisor import start_lab, stop_lab
 from lab.errors import LabError
-from lab.forming import form
+from lab.fabric.layout import Fabric, Ports
+from lab.fabric.loopback import Loopback
 from lab.home import Home, LabRecord
-from lab.interrupts import uninterrupted
-from lab.launching import Programs
-from lab.layout import Fabric, Ports
-from lab.leaders import leading_api
-from lab.loopback import Loopback
-from lab.processes import start_lab, stop_lab
+from lab.process.interrupts import uninterrupted
 from lab.topology.topology import Topology, parse_topology
-from shell.errors import Declined
-from shell.io.client import Client
 
 Data = dict[str, Any]
 Found = TypeVar("Found")

@@ -1,4 +1,4 @@
-"""The pictures of docs/architecture.md, printed from the code: `python -m lab.diagrams [FILE]`.
+"""The pictures of docs/concepts/architecture.md, printed from the code: `python -m lab.diagrams [FILE]`.
 
 Without a file it prints them all. With one it renews, in that file, what stands between a line
 `<!-- printed: NAME -->` and the line `<!-- end -->`.
@@ -10,14 +10,14 @@ import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 
-from agent import source_states, target_states
-from agent.moves import Move, mermaid
-from agent.views import Verdict
+from agent.membership.views import Verdict
+from agent.migration import source_states, target_states
+from agent.migration.context import Move, mermaid
 from coordinator.config import CoordinatorConfig
 from coordinator.events import LinkId
 from coordinator.leadership.leading import Phase
-from coordinator.migration import migrations
-from coordinator.migration.migrations import (
+from coordinator.migration import machine
+from coordinator.migration.machine import (
     CommitRefused,
     Deciding,
     DecisionWritten,
@@ -35,8 +35,8 @@ from coordinator.migration.migrations import (
     Travelling,
     Word,
 )
-from coordinator.scene import Scene
 from coordinator.store.rows import VIEW, NodeRow, ViewRow, node_key
+from coordinator.txn.state import Scene
 from protocol.messages import AttemptReport, Hello
 from protocol.names import (
     AttemptId,
@@ -90,7 +90,7 @@ def _words() -> tuple[Word, ...]:
     )
 
 
-def attempt_states() -> tuple[migrations.State, ...]:
+def attempt_states() -> tuple[machine.State, ...]:
     return (
         Reserving(until=1.0),
         *(Travelling(heard) for heard in (False, True)),
@@ -108,7 +108,7 @@ def attempt_states() -> tuple[migrations.State, ...]:
     )
 
 
-def attempt_events() -> tuple[migrations.Event, ...]:
+def attempt_events() -> tuple[machine.Event, ...]:
     ends = (True, False)
     return (
         TargetReserved(),
@@ -128,7 +128,7 @@ def attempt_moves() -> Iterator[Move]:
     """Every move to another state that `migrations.step` makes, with what it orders."""
     seen = set[Move]()
     for state, event in itertools.product(attempt_states(), attempt_events()):
-        after, orders = migrations.step(state, event)
+        after, orders = machine.step(state, event)
         was, now = type(state).__name__, type(after).__name__
         done = " + ".join(type(order).__name__ for order in orders)
         move = Move(was, f"{type(event).__name__} / {done}" if done else type(event).__name__, now)

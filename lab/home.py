@@ -27,7 +27,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from lab.errors import LabError, LabRunning, NoSuchLab, UnknownNode
-from lab.procfs import Process, boot_id, runs
+from lab.process.procfs import Process, boot_id, runs
 
 FORMAT = 1
 

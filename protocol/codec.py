@@ -1,4 +1,4 @@
-"""Messages to bytes and back, without I/O; how a field looks is in protocol/shapes.py.
+"""Messages to bytes and back, without I/O; how a field looks is in protocol/schema.py.
 
 ```text
 frame     4 bytes   length of what follows, big-endian, at most FRAME_BYTES_MAX
@@ -19,7 +19,7 @@ import msgpack  # type: ignore[import-untyped]
 
 from protocol.errors import BadFrame, FrameTooBig, FrameTruncated, UnknownMessage, VersionMismatch
 from protocol.messages import Message
-from protocol.shapes import BYTES_MAX, ITEMS_MAX, STRING_CHARS_MAX, Shapes
+from protocol.schema import BYTES_MAX, ITEMS_MAX, STRING_CHARS_MAX, Shapes
 
 PROTOCOL_VERSION = 1
 OLDEST_VERSION = max(1, PROTOCOL_VERSION - 1)

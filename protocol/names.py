@@ -1,4 +1,4 @@
-"""The words that programs share. One word for one thing: see docs/architecture.md for the
+"""The words that programs share. One word for one thing: see docs/concepts/architecture.md for the
 glossary.
 """
 
@@ -280,7 +280,7 @@ class Member:
 class Witness:
     """A voter that is no node: the folder `path`, which every node reaches by the same name.
 
-    Its vote is carried by the node that holds it (docs/protocol.md, the witness).
+    Its vote is carried by the node that holds it (docs/concepts/protocol.md, the witness).
     """
 
     name: str

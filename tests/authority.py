@@ -4,7 +4,7 @@ import ssl
 import subprocess
 from pathlib import Path
 
-from agent.io.certificate import MAKE
+from agent.migration.stream.io.tls_certificate import MAKE
 
 
 def vouched_for(folder: Path) -> tuple[Path, ssl.SSLContext]:

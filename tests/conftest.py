@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 import uvloop
 
-from lab.virtual_time import VirtualTimeLoop
+from tests.support.virtual_time import VirtualTimeLoop
 
 STORY = pytest.StashKey[list[Path]]()
 FAILED = pytest.StashKey[bool]()

@@ -11,7 +11,7 @@ from coordinator import requests
 from coordinator.requests import Accepted, CreateVm, JoinNode, MigrateVm, Response
 from coordinator.store.interface import Txn
 from lab.simulation.cluster import Setting, SimCluster
-from lab.simulation.faults import cut_between, cut_from_coordinators, cut_off, mute
+from lab.simulation.faults.catalog import cut_between, cut_from_coordinators, cut_off, mute
 from lab.simulation.operators import wave_vm
 from lab.simulation.store import Fate
 from protocol.messages import Heartbeat, HeartbeatAnswer, StartVm

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import uvloop
 
-from lab.etcd import Member, argv, members, until_healthy
+from lab.deploy.etcd import Member, argv, members, until_healthy
 
 PATIENCE_S = 30.0
 

@@ -1,7 +1,7 @@
 """Looks for a story that shows a mutant: scenarios, cells of the matrix, seeds, seeds of shared
 storage and of rare orders, in turn, as somebody would who does not know what is broken.
 
-    python -m tests.hunting             all mutants, a row of the table in docs/simulation.md each
+    python -m tests.hunting             all mutants, a row of the table in docs/concepts/simulation.md each
     python -m tests.hunting NAME...     those alone
 """
 
@@ -17,7 +17,7 @@ from lab.matrix import playing
 from lab.matrix.cells import CELLS, Cell
 from lab.scenarios.expectations import Verdict
 from lab.scenarios.playing import simulated
-from lab.simulation import rare_seeds, seeds, storage_seeds
+from lab.simulation.runners import rare_seeds, seeds, storage_seeds
 from tests import mutants
 
 Mutant = Callable[[], AbstractContextManager[None]]

@@ -6,21 +6,24 @@ from dataclasses import replace
 from typing import Any
 
 from agent import core as agent_core
-from agent import heartbeat, holds, pledges, source, source_switch, vms, witness
-from agent import views as agent_views
-from agent.moves import LeaderHeard
-from agent.source_states import Deciding
+from agent.membership import heartbeat, restart_wait
+from agent.membership import views as agent_views
+from agent.migration import source, source_switchover
+from agent.migration.context import LeaderHeard
+from agent.migration.source_states import Deciding
+from agent.vm import holds, registry
+from agent.witness import voter as witness
 from coordinator.groups import processors
 from coordinator.membership import views
 from coordinator.migration import attempts as coordinator_attempts
-from coordinator.migration.conduct import Conductor
-from coordinator.pen import Draft, Pen
-from coordinator.scene import Scene
-from coordinator.storage import fences
+from coordinator.migration.orchestrator import Conductor
+from coordinator.quorum import majority
+from coordinator.storage.disks import fencing
 from coordinator.store import interface as store
 from coordinator.store.interface import Indefinite
 from coordinator.store.rows import VIEW
-from coordinator.votes import quorum
+from coordinator.txn.state import Scene
+from coordinator.txn.writer import Draft, Pen
 from lab.simulation import migration as simmigration
 from lab.simulation import vms as simvms
 from protocol.messages import Decided
@@ -78,7 +81,7 @@ def skip_the_epoch_check() -> contextlib.AbstractContextManager[None]:
 
         return credulous
 
-    return instead(vms.Vms, "start", broken)
+    return instead(registry.Vms, "start", broken)
 
 
 def resume_the_source_after_the_commit() -> contextlib.AbstractContextManager[None]:
@@ -223,9 +226,9 @@ def commit_without_comparing_the_view() -> contextlib.AbstractContextManager[Non
 
 def admit_two_migrations() -> contextlib.AbstractContextManager[None]:
     """A node takes part in as many migrations as it is asked to."""
-    from coordinator.migration import travels
+    from coordinator.migration import options
 
-    return instead(travels, "places", lambda _: lambda book: 99)
+    return instead(options, "places", lambda _: lambda book: 99)
 
 
 def forget_processors() -> contextlib.AbstractContextManager[None]:
@@ -305,7 +308,7 @@ def count_the_witness_twice() -> contextlib.AbstractContextManager[None]:
 
         return generous
 
-    return instead(quorum, "votes_of", broken)
+    return instead(majority, "votes_of", broken)
 
 
 def ask_the_new_votes_only() -> contextlib.AbstractContextManager[None]:
@@ -319,7 +322,7 @@ def forget_longer_promises() -> contextlib.AbstractContextManager[None]:
     def broken(retimed: Any) -> Any:
         return lambda self, record, timing, now: replace(record, timing=timing, outlast_s=0.0)
 
-    return instead(pledges.Pledges, "retimed", broken)
+    return instead(restart_wait.Pledges, "retimed", broken)
 
 
 def keep_guests_without_quorum_for_good() -> contextlib.AbstractContextManager[None]:
@@ -344,7 +347,7 @@ def consent_before_the_target_has_it() -> contextlib.AbstractContextManager[None
             after, actions = last_pages_sent(state, sent, order, here)
             if isinstance(after, Deciding):
                 return after, actions
-            deciding, consented = source_switch.consent(after.switch, order, here)
+            deciding, consented = source_switchover.consent(after.switch, order, here)
             return deciding, (*actions, *consented)
 
         return hasty
@@ -377,4 +380,4 @@ def answer_before_it_is_safe() -> contextlib.AbstractContextManager[None]:
 
 def give_a_disk_away_without_a_fence() -> contextlib.AbstractContextManager[None]:
     """The keys of lives that left stay on their disks."""
-    return instead(fences, "departed", lambda _: lambda scene, row: [])
+    return instead(fencing, "departed", lambda _: lambda scene, row: [])

@@ -21,9 +21,9 @@ from protocol.messages import Message
 ROOT = Path(__file__).parent.parent
 DOCS = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("compose/*.md")])
 README = ROOT / "README.md"
-ARCHITECTURE = ROOT / "docs/architecture.md"
-PROTOCOL = ROOT / "docs/protocol.md"
-CHECKER = ROOT / "docs/checker.md"
+ARCHITECTURE = ROOT / "docs/concepts/architecture.md"
+PROTOCOL = ROOT / "docs/concepts/protocol.md"
+CHECKER = ROOT / "docs/reference/checker.md"
 
 FENCE = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
@@ -51,7 +51,9 @@ def row_of(text: str, name: str) -> str:
 def test_the_diagrams_are_those_of_the_code() -> None:
     text = ARCHITECTURE.read_text()
 
-    assert text == diagrams.renewed(text), "run: python -m lab.diagrams docs/architecture.md"
+    assert text == diagrams.renewed(text), (
+        "run: python -m lab.diagrams docs/concepts/architecture.md"
+    )
 
 
 def test_every_diagram_of_the_code_is_shown() -> None:
@@ -88,7 +90,7 @@ def test_every_file_that_a_document_names_exists() -> None:
         f"{named(path)}: {file}"
         for path in DOCS
         for file in re.findall(
-            r"`((?:agent|coordinator|protocol|lab|shell|tests)/[\w/]+\.py)`", path.read_text()
+            r"`((?:agent|coordinator|protocol|lab|cli|tests)/[\w/]+\.py)`", path.read_text()
         )
         if not (ROOT / file).exists() and path.name != "CONTRIBUTING.md"
     ]
@@ -211,7 +213,7 @@ def test_every_command_and_option_of_hvlab_exists(path: Path, root: Any) -> None
 
 def test_the_exit_codes_are_those_of_the_command() -> None:
     said = [cells for cells in rows(README.read_text()) if cells[0].isdigit()]
-    known = importlib.import_module("shell.errors").__doc__ or ""
+    known = importlib.import_module("cli.errors").__doc__ or ""
 
     assert [f"{code}  {meaning}" for code, meaning in said] == re.findall(r"^\d  .*$", known, re.M)
 

@@ -7,8 +7,8 @@ import pytest
 
 from lab.matrix.cells import Cell
 from lab.matrix.moments import Moment
-from lab.simulation.ballots import Violation
 from lab.simulation.cluster import SimCluster
+from lab.simulation.invariants.votes import Violation
 from tests import drills, hunting, mutants, vote_drills
 
 Drill = Callable[[], SimCluster]

@@ -18,11 +18,11 @@ MAY_IMPORT = {
     "agent": {"protocol"},
     "coordinator": {"protocol"},
     "san": {"protocol"},
-    "shell": {"protocol"},
+    "cli": {"protocol"},
     "hvlab": set[str](),
-    "lab": {"protocol", "agent", "coordinator", "san", "shell", "hvlab"},
+    "lab": {"protocol", "agent", "coordinator", "san", "cli", "hvlab"},
 }
-PURE = {"protocol", "agent", "coordinator", "san", "shell"}
+PURE = {"protocol", "agent", "coordinator", "san", "cli"}
 WORLD = {
     *("asyncio", "socket", "subprocess", "time", "random", "os", "logging", "aiohttp", "signal"),
     *("threading", "select", "mmap", "fcntl", "ctypes", "structlog", "uvloop"),
@@ -33,7 +33,7 @@ TOO_SLOW_FOR_AN_AGENT = {"aiohttp", "pydantic", "rich", "structlog"}
 MODULE_LINES_MAX = 400
 FUNCTION_LINES_MAX = 60
 # Its subject is sleeping; everywhere else a test waits for an answer, a line or an end.
-MAY_SLEEP = {"tests/lab/test_virtual_time.py"}
+MAY_SLEEP = {"tests/support/test_virtual_time.py"}
 CHECKING = re.compile(r"(assert|check|expect|raises|warns|deprecated_call|fail)(_|$)")
 # In pieces, so that this file does not name what it forbids.
 REGISTRY_HOSTS = [
@@ -250,7 +250,7 @@ def undocumented(root: Path) -> list[str]:
     project = tomllib.loads((root / "pyproject.toml").read_text())["project"]
     extras = project["optional-dependencies"].values()
     wanted = [*project["dependencies"], *(name for extra in extras for name in extra)]
-    rows = (root / "docs/decisions/dependencies.md").read_text()
+    rows = (root / "docs/reference/dependencies.md").read_text()
     lock = (root / "requirements.lock").read_text()
     for name in map(normal, wanted):
         pinned = set(re.findall(rf"^{name}==([\w.]+)", lock, re.MULTILINE))
@@ -261,7 +261,7 @@ def undocumented(root: Path) -> list[str]:
             broken.append(f"requirements.lock does not pin {name}")
         elif missing := sorted(version for version in pinned if version not in row[0]):
             broken.append(f"dependencies.md does not say {name} {missing[0]}")
-    architecture = (root / "docs/architecture.md").read_text()
+    architecture = (root / "docs/concepts/architecture.md").read_text()
     for package in MAY_IMPORT:
         if f"{package}/" not in architecture:
             broken.append(f"architecture.md does not mention {package}/")
@@ -297,19 +297,19 @@ def test_the_repository_keeps(rule: Rule) -> None:
 
 
 OFFENDERS: list[tuple[Rule, str, str]] = [
-    (forbidden_imports, "agent/lease.py", "import coordinator.votes.quorum"),
-    (forbidden_imports, "agent/lease.py", "from coordinator import quorum"),
+    (forbidden_imports, "agent/membership/lease.py", "import coordinator.quorum.majority"),
+    (forbidden_imports, "agent/membership/lease.py", "from coordinator import quorum"),
     (forbidden_imports, "agent/io/driver.py", "import lab"),
     (forbidden_imports, "agent/io/driver.py", "def f():\n    import pydantic"),
     (forbidden_imports, "protocol/io/link.py", "import aiohttp.web"),
-    (forbidden_imports, "shell/__main__.py", "import importlib\nimportlib.import_module('lab')"),
+    (forbidden_imports, "cli/__main__.py", "import importlib\nimportlib.import_module('lab')"),
     (forbidden_imports, "hvlab/client.py", "import protocol.names"),
     (forbidden_imports, "coordinator/core.py", "import time"),
     (forbidden_imports, "coordinator/core.py", "from os import environ"),
     (forbidden_imports, "coordinator/core.py", "from .io import store"),
     (forbidden_imports, "coordinator/core.py", "from coordinator.io.store import Store"),
     (forbidden_imports, "coordinator/plan/core.py", "from ..io import store"),
-    (judged_imports, "lab/checker/copies.py", "from agent.holds import may_run"),
+    (judged_imports, "lab/checker/copies.py", "from agent.vm.holds import may_run"),
     (judged_imports, "lab/checker/copies.py", "from lab.simulation import checker"),
     (judged_imports, "lab/checker/copies.py", "import time"),
     (long_code, "agent/long.py", "x = 1\n" * 401),
@@ -340,10 +340,10 @@ def test_an_offender_is_caught(rule: Rule, name: str, text: str, tmp_path: Path)
 
 
 LAWFUL = {
-    "agent/lease.py": "import enum, io\nfrom protocol.names import Hold\nfrom . import holds",
+    "agent/membership/lease.py": "import enum, io\nfrom protocol.names import Hold\nfrom . import holds",
     "agent/io/driver.py": "import asyncio, time\nfrom agent.io import pages\nimport protocol.io",
     "coordinator/__main__.py": "import os\nfrom coordinator.io import driver",
-    "lab/demo.py": "import time, agent, coordinator, shell",
+    "lab/demo.py": "import time, agent, coordinator, cli",
     "lab/checker/copies.py": "import json, pydantic\nfrom lab.checker.record import Line",
     "tests/test_x.py": "import asyncio\nasync def test_x():\n    await asyncio.sleep(0)\n"
     "    check_wave()\ndef test_y():\n    with pytest.raises(ValueError): f()",
@@ -361,19 +361,22 @@ def test_the_lawful_is_left_alone(rule: Rule, tmp_path: Path) -> None:
 
 
 def test_a_dependency_without_a_row_or_with_an_old_version_is_caught(tmp_path: Path) -> None:
-    (tmp_path / "docs/decisions").mkdir(parents=True)
+    (tmp_path / "docs/reference").mkdir(parents=True)
+    (tmp_path / "docs/concepts").mkdir()
     (tmp_path / "pyproject.toml").write_text(
         '[project]\ndependencies = ["rich>=15", "Typer"]\n'
         '[project.optional-dependencies]\ndev = ["ruff"]\n'
     )
     (tmp_path / "requirements.lock").write_text("rich==15.0.1 \\\nruff==0.17.6 \\\n")
-    (tmp_path / "docs/decisions/dependencies.md").write_text("| rich | 15.0.0 |\n| typer | 1 |\n")
-    (tmp_path / "docs/architecture.md").write_text("protocol/ agent/ coordinator/ hvlab/ lab/")
+    (tmp_path / "docs/reference/dependencies.md").write_text("| rich | 15.0.0 |\n| typer | 1 |\n")
+    (tmp_path / "docs/concepts/architecture.md").write_text(
+        "protocol/ agent/ coordinator/ hvlab/ lab/"
+    )
 
     assert undocumented(tmp_path) == [
         "dependencies.md does not say rich 15.0.1",
         "requirements.lock does not pin typer",
         "dependencies.md has no row for ruff",
         "architecture.md does not mention san/",
-        "architecture.md does not mention shell/",
+        "architecture.md does not mention cli/",
     ]

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from lab.simulation.chaos import CELLS
-from lab.simulation.seeds import LONG_LIVES, Report, play, play_all
+from lab.simulation.runners.chaos import CELLS
+from lab.simulation.runners.seeds import LONG_LIVES, Report, play, play_all
 
 ROOT = Path(__file__).parent.parent
 PRINT_FINGERPRINT = """

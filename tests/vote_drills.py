@@ -5,10 +5,10 @@
 from coordinator import requests
 from coordinator.requests import CreateVm
 from coordinator.store.interface import Row
-from lab.simulation.ballots import Violation
 from lab.simulation.cluster import DISK, Setting, SimCluster
-from lab.simulation.faults import Cut, cut_from_coordinators
-from lab.simulation.partitions import apart
+from lab.simulation.faults.catalog import Cut, cut_from_coordinators
+from lab.simulation.invariants.votes import Violation
+from lab.simulation.runners.partitions import apart
 from lab.simulation.witness import way_to
 from protocol.names import NodeName, QuorumMode, Timing
 from tests.drills import ONE, SPEC, THREE, TWO, VM, all_is_well

@@ -7,13 +7,13 @@ limits follow from the policy's own rules alone (Akoush et al., MASCOTS 2010).
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from agent.forecast.curve import Curve
-from agent.forecast.passes import EVERYWHERE, GAP_S, Load, Played, Speed, play
+from agent.forecast.rounds import EVERYWHERE, GAP_S, Load, Played, Speed, play
+from agent.forecast.working_set import Curve
 from agent.policies import Policy, Seen
-from agent.policies.stopping import PostCopyAfter, Windows2008R2
+from agent.policies.basic import PostCopyAfter, Windows2008R2
 from protocol.messages import Figure, Forecast, Savings, Spread, WayAhead, Window
+from protocol.migration_options import Compress, Travel
 from protocol.names import PAGE_BYTES
-from protocol.travel import Compress, Travel
 
 HEADERS = 0.005
 """Of the bytes of pages, what is sent besides."""

@@ -1,7 +1,7 @@
 """What runs in a VM: workloads whose whole state lies in the VM's own pages, and on its disk."""
 
+from agent.guests.factory import guest_of
 from agent.guests.pages import MAGIC, PAGE_WORDS, Marks, Pages, advanced, mixed
-from agent.guests.starting import guest_of
 from agent.guests.workloads import (
     Guest,
     RegistersLost,

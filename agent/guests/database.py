@@ -12,6 +12,7 @@ Memory holds one word for each page: the sequence of its last acknowledged write
 
 import enum
 
+from agent.guests.checksummed_blocks import RECORD, is_blank, seal, unsealed
 from agent.guests.disk_guest import (
     ACKED,
     ASKED,
@@ -27,7 +28,6 @@ from agent.guests.disk_guest import (
 )
 from agent.guests.disk_queue import SLOTS, Answer, Bytes, Deed
 from agent.guests.pages import MASK, advanced, mixed
-from agent.guests.sealed import RECORD, is_blank, seal, unsealed
 from protocol.workload import LOG_PLACES, WORKLOADS
 
 TORN = MASK

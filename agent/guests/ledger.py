@@ -8,6 +8,7 @@ number of the last acknowledged entry, which `steps` shows, never goes back in a
 
 import numpy as np
 
+from agent.guests.checksummed_blocks import ENTRY, Block, seal, unsealed
 from agent.guests.disk_guest import (
     ACKED,
     ASKED,
@@ -25,7 +26,6 @@ from agent.guests.disk_guest import (
 from agent.guests.disk_queue import BUFFER_BYTES, OWN_PAGE, SLOTS, Bytes, Deed
 from agent.guests.ledger_log import WALK_WORDS, WINDOW, Walk
 from agent.guests.pages import MAGIC, Pages
-from agent.guests.sealed import ENTRY, Block, seal, unsealed
 from protocol.names import PAGE_BYTES, Workload
 from protocol.workload import WORKLOADS, block_bytes
 

@@ -9,10 +9,10 @@ most `WINDOW` places with anything: entries that landed out of turn, torn ones, 
 
 import numpy as np
 
+from agent.guests.checksummed_blocks import Block
 from agent.guests.disk_guest import DiskBroken
 from agent.guests.disk_queue import SLOTS
 from agent.guests.pages import Pages
-from agent.guests.sealed import Block
 
 WINDOW = SLOTS
 

@@ -18,13 +18,13 @@ from typing import Protocol
 
 import numpy as np
 
-from agent.connections import ECHO_PORT, KEYS_PORT, PLACES, WEB_PORT
 from agent.guests import key_requests, web_requests
 from agent.guests.keys import Keys
 from agent.guests.pages import MAGIC, PAGE_WORDS, Marks, Pages
 from agent.guests.registers import KIND, STEPS
 from agent.guests.requests import REQUEST_BYTES_MAX, Heard, Known, Request
 from agent.guests.workloads import RegistersLost, validate_workload
+from agent.network.tcp_state import ECHO_PORT, KEYS_PORT, PLACES, WEB_PORT
 from protocol.names import PAGE_BYTES, Workload
 from protocol.processors import Processor
 from protocol.workload import WORKLOADS

@@ -12,7 +12,7 @@ last word. A page that was lost, left old, torn or put elsewhere breaks the wave
 import numpy as np
 import numpy.typing as npt
 
-from agent.guests.laws import LAWS
+from agent.guests.distributions import LAWS
 from agent.guests.pages import MAGIC, MASK, Marks, Pages
 from agent.guests.registers import (
     KIND,

@@ -8,44 +8,45 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from agent import actions, pull_words
+from agent import actions
 from agent.actions import Action
 from agent.config import AgentConfig
 from agent.core import AgentCore
-from agent.disk_words import DiskAction
 from agent.events import BeatReceived, Event, Tick
-from agent.io import heap
-from agent.io.beats import Beats
-from agent.io.certificate import Credentials
+from agent.forecast.io.sampler import Sampler
+from agent.io import malloc
 from agent.io.clock import boottime
-from agent.io.control import LeasePage
-from agent.io.coordinator import ControlLink
-from agent.io.copies import CopyDoor
-from agent.io.incoming import Target
-from agent.io.kept import KeptImages
 from agent.io.log import Log
-from agent.io.measuring import Measurer
-from agent.io.outgoing import Source
-from agent.io.proxied_adapter import Cable
-from agent.io.record import StateFolder
-from agent.io.sampling import Sampler
-from agent.io.storage import Storage
-from agent.io.transfers import Transfers
-from agent.io.vms import Vms
-from agent.io.warm import WarmParent
-from agent.io.witness import WitnessDoor
-from agent.io.witness_places import WitnessPlaces
-from agent.measure_words import TakeMeasure
-from agent.pull_words import PullAction
-from agent.resume_words import AwaitSource, Reconnect
-from agent.save_words import RemoveState, WriteState
-from agent.transfer_words import CopyFiles, StopCopying
+from agent.io.state_dir import StateFolder
+from agent.membership.io.control_link import ControlLink
+from agent.membership.io.heartbeat_socket import Beats
+from agent.memory.io.image_cache import KeptImages
+from agent.migration.io.source import Source
+from agent.migration.io.target import Target
+from agent.migration.postcopy import events
+from agent.migration.postcopy.events import PullAction
+from agent.migration.reconnect_events import AwaitSource, Reconnect
+from agent.migration.stream.io.tls_certificate import Credentials
+from agent.network.io.proxy_adapter import Cable
+from agent.storage.events import DiskAction
+from agent.validation.actions import TakeMeasure
+from agent.validation.io.runner import Measurer
+from agent.vm.export_events import CopyFiles, StopCopying
+from agent.vm.io.control_block import LeasePage
+from agent.vm.io.export import Transfers
+from agent.vm.io.files import Storage
+from agent.vm.io.fork_server import WarmParent
+from agent.vm.io.registry import Vms
+from agent.vm.save_events import RemoveState, WriteState
+from agent.witness.io.folder import WitnessDoor
+from agent.witness.io.folder_db_copy import CopyDoor
+from agent.witness.io.locator import WitnessPlaces
 from protocol.errors import NotReady
-from protocol.io.haste import Haste
+from protocol.io.realtime import Haste
 from protocol.names import AttemptId, Incarnation, NetworkName, VmName
 
 if TYPE_CHECKING:
-    from agent.io.disks.disk_door import DiskDoor
+    from agent.storage.io.disk_loop_bridge import DiskDoor
 
 NO_WARM_PARENT = "The warm parent of the VM workers has ended: this node can run no VM any more."
 
@@ -334,22 +335,22 @@ class Driver:
 
     def _do_with_pull(self, action: PullAction) -> None:
         match action:
-            case pull_words.OpenPull():
+            case events.OpenPull():
                 self._source.open_pull(action)
-            case pull_words.NameAgain(attempt):
+            case events.NameAgain(attempt):
                 self._source.name_again(attempt)
-            case pull_words.SendLate():
+            case events.SendLate():
                 self._source.send_late(action)
-            case pull_words.ServePages(attempt):
+            case events.ServePages(attempt):
                 self._source.serve(attempt)
-            case pull_words.EndGuest(vm):
+            case events.EndGuest(vm):
                 self._target.close_storage(vm)
                 self._vms.end_guest(vm)
-            case pull_words.PunchPages():
+            case events.PunchPages():
                 self._target.punch(action)
-            case pull_words.CountMissing(attempt):
+            case events.CountMissing(attempt):
                 self._target.count_missing(attempt)
-            case pull_words.PullPages(attempt):
+            case events.PullPages(attempt):
                 self._target.pull(attempt)
 
     def _close(self, attempt: AttemptId) -> None:
@@ -367,7 +368,7 @@ class Driver:
             self._closing[vm] = left
         else:
             self._closing.pop(vm, None)
-            heap.trim()
+            malloc.trim()
 
     async def _destroy(self, vm: VmName, moved: bool, closing: list[asyncio.Task[None]]) -> None:
         await asyncio.gather(*closing, return_exceptions=True)

@@ -13,18 +13,18 @@ from concurrent.futures import ThreadPoolExecutor
 import uvloop
 
 from agent.config import AgentConfig
-from agent.io import heap
-from agent.io.certificate import Credentials
+from agent.io import malloc
 from agent.io.clock import follow
 from agent.io.driver import Driver
 from agent.io.log import Log
-from agent.io.outgoing import Source
-from agent.io.policy_files import with_plug_ins
-from agent.io.proxied_adapter import Cable
-from agent.io.record import StateFolder
-from agent.io.tracker import choose_tracker
-from agent.io.warm import WarmParent
+from agent.io.state_dir import StateFolder
+from agent.memory.io.dirty_tracker import choose_tracker
+from agent.migration.io.source import Source
+from agent.migration.stream.io.tls_certificate import Credentials
+from agent.network.io.proxy_adapter import Cable
 from agent.policies import Shelf
+from agent.policies.io.loader import with_plug_ins
+from agent.vm.io.fork_server import WarmParent
 from protocol.installation import Edition, Installation
 from protocol.names import Endpoint, NetworkName, NodeName
 from protocol.processors import PROCESSORS
@@ -37,7 +37,7 @@ wait for another's would keep a guest standing.
 
 def run(chosen: argparse.Namespace, source: type[Source] | None = None) -> None:
     """Be a node until SIGTERM. `ClusterError` or `ValueError` says why it could not be."""
-    heap.share_among_threads()
+    malloc.share_among_threads()
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))  # each VM takes a few descriptors
     if chosen.clock is not None:
@@ -82,7 +82,7 @@ async def _live(
     beat_log = None if chosen.beat_log is None else chosen.beat_log / f"{chosen.node}.log"
     disks = None
     if chosen.portals:  # a node without a SAN starts faster
-        from agent.io.disks.choice import chosen_disks
+        from agent.storage.io.setup import chosen_disks
 
         disks = chosen_disks(chosen, state.path, addresses)
     driver = Driver(

@@ -5,9 +5,9 @@ memory, no clock and no side effects: what it may build upon is in `Seen`. So it
 run in the simulation, and written in thirty lines.
 """
 
-from agent.policies.asking import Failed, ask
 from agent.policies.interface import Another, Decision, Policy, PostCopy, Seen, Stop
-from agent.policies.shelf import BUILT_IN, DEFAULT_POLICY, Shelf
+from agent.policies.invoke import Failed, ask
+from agent.policies.registry import BUILT_IN, DEFAULT_POLICY, Shelf
 
 __all__ = (
     "BUILT_IN",

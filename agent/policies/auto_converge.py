@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from typing import ClassVar
 
+from agent.policies.basic import short_enough, too_long
 from agent.policies.interface import (
     THROTTLE_MAX,
     Another,
@@ -11,7 +12,6 @@ from agent.policies.interface import (
     Seen,
     travelled,
 )
-from agent.policies.stopping import short_enough, too_long
 
 
 @dataclass(frozen=True)

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from protocol.messages import RoundRecord
+from protocol.migration_options import AS_USUAL, Travel
 from protocol.names import PAGE_BYTES
-from protocol.travel import AS_USUAL, Travel
 
 THROTTLE_MAX = 0.99
 """A guest from which more is taken stands still, and that is a pause."""

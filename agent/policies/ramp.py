@@ -3,8 +3,8 @@
 from dataclasses import dataclass
 from typing import ClassVar
 
+from agent.policies.basic import short_enough, too_long
 from agent.policies.interface import Another, Decision, Policy, Seen, milliseconds
-from agent.policies.stopping import short_enough, too_long
 
 
 @dataclass(frozen=True)

@@ -2,19 +2,19 @@
 
 from dataclasses import dataclass, replace
 
-from coordinator.desk import Desk
+from coordinator.eventlog import entries
 from coordinator.groups import processors
 from coordinator.groups.group_properties import NONE
 from coordinator.groups.ownership import group_puts, seated
 from coordinator.groups.placement import fitting
 from coordinator.migration import admission
 from coordinator.migration.attempts import Open
-from coordinator.pen import Draft
 from coordinator.requests import Declined
-from coordinator.scene import Scene
-from coordinator.shown import chronicle
 from coordinator.store.group_rows import GroupRow
 from coordinator.store.rows import VmRow, vm_key
+from coordinator.txn.context import Desk
+from coordinator.txn.state import Scene
+from coordinator.txn.writer import Draft
 from protocol.names import NodeName, Verify, VmName
 
 AGAIN_S = 300.0
@@ -71,7 +71,7 @@ class BringBack:
             return None
         row = replace(vm, owner=self.node)
         group = seated(scene, scene.book.group(vm.name))
-        note = chronicle.group_moved(vm.name, vm.owner, self.node, "a preferred owner came back")
+        note = entries.group_moved(vm.name, vm.owner, self.node, "a preferred owner came back")
         return Draft(puts=((vm_key(vm.name), row.data()), *group_puts(scene, group)), notes=(note,))
 
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from coordinator.requests import Declined
-from protocol.naming import unknown
+from protocol.suggestions import unknown
 
 NONE = 0xFFFFFFFF
 """What the field writes for 'not set': the default of the type, no window, never."""

@@ -7,11 +7,12 @@ from typing import Any
 from coordinator.groups.restarting import failover_limit
 from coordinator.groups.saving import goes_by_file
 from coordinator.groups.stops import CONFIGURATION, KINDS, MACHINE
-from coordinator.scene import Scene
-from coordinator.storage import disks, vm_disks
+from coordinator.storage.disks import queries
+from coordinator.storage.vm import disks as vm_disks
 from coordinator.store.disk_rows import DiskState
 from coordinator.store.group_rows import GroupRow, ResourceRow
 from coordinator.store.rows import VmRow
+from coordinator.txn.state import Scene
 from protocol.names import GroupState, ResourceState, VmName
 
 PROVIDERS = {CONFIGURATION: (), MACHINE: (CONFIGURATION,)}
@@ -109,7 +110,7 @@ def disk_resources(scene: Scene, row: VmRow) -> list[dict[str, Any]]:
             "group": row.name,
             "owner": disk.owner or row.owner,
             "settings": {},
-            "possible_owners": sorted(node for _, _, node in disks.candidates(scene, disk)),
+            "possible_owners": sorted(node for _, _, node in queries.candidates(scene, disk)),
             "restarts": 0,
             "reason": disk.reason,
         }

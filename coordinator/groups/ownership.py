@@ -7,18 +7,18 @@ it stopped, or a view holds without that one.
 from dataclasses import dataclass, replace
 from typing import Any
 
+from coordinator.eventlog import entries
+from coordinator.eventlog.entries import Note
 from coordinator.groups import processors
 from coordinator.groups.placement import best_node, fitting
-from coordinator.leadership.doorstep import LEAP_MAX
+from coordinator.leadership.hello_checks import LEAP_MAX
 from coordinator.membership import properties
 from coordinator.networks import switches
-from coordinator.pen import Draft
-from coordinator.scene import Scene
-from coordinator.shown import chronicle
-from coordinator.shown.chronicle import Note
-from coordinator.storage import moves, needs
+from coordinator.storage.vm import moves, requirements
 from coordinator.store.group_rows import GroupRow, group_key
 from coordinator.store.rows import VIEW, AttemptRow, VmRow, attempt_key, vm_key
+from coordinator.txn.state import Scene
+from coordinator.txn.writer import Draft
 from protocol.names import (
     Decision,
     Epoch,
@@ -36,7 +36,9 @@ def given(scene: Scene, vm: VmRow, node: NodeName) -> VmRow:
     agent = scene.agents.at(node)
     assert agent is not None, node
     assert scene.may_own(node, agent.incarnation), node
-    assert needs.may_start(scene, vm.spec), f"{vm.name}: {needs.why_waits(scene, vm.spec)}"
+    assert requirements.may_start(scene, vm.spec), (
+        f"{vm.name}: {requirements.why_waits(scene, vm.spec)}"
+    )
     # Memory that was saved goes on with the processor that it was given.
     is_saved = vm.spec.saved is not None
     return replace(
@@ -70,11 +72,11 @@ def group_puts(scene: Scene, group: GroupRow) -> Puts:
 
 def without_place(scene: Scene, vm: VmRow) -> str:
     """Why `place_for` finds nothing."""
-    if why := needs.why_waits(scene, vm.spec):
+    if why := requirements.why_waits(scene, vm.spec):
         return why
     if cleaning_up(scene, vm.name):
         return "its last migration is still being cleaned up where there is room for it"
-    if (node := needs.only_node(scene, vm)) is not None:
+    if (node := requirements.only_node(scene, vm)) is not None:
         what = "it" if vm.spec.saved is None else "its saved state"
         return f"{what} is not on shared storage, so only node {node} can run it, and cannot now"
     if refusal := processors.check_saved(scene, vm):
@@ -85,7 +87,9 @@ def without_place(scene: Scene, vm: VmRow) -> str:
         where = " and is one of its possible owners"
     if why := switches.why_nowhere(scene, vm.spec) if vm.spec.switch else "":
         return why
-    if vm.spec.volumes and not any(needs.is_reached(scene, n, vm.spec) for n in scene.book.nodes):
+    if vm.spec.volumes and not any(
+        requirements.is_reached(scene, n, vm.spec) for n in scene.book.nodes
+    ):
         return f"no node{where} reaches {', '.join(vm.spec.volumes)}, where it has files"
     return f"no node that is Up{where} has {vm.spec.memory_bytes} bytes of memory free for it"
 
@@ -171,15 +175,15 @@ class Give:
             row = replace(vm, waiting=reason)
             return Draft(
                 puts=((vm_key(vm.name), row.data()),),
-                notes=(chronicle.group_without_place(vm.name, reason),),
+                notes=(entries.group_without_place(vm.name, reason),),
             )
         row = given(scene, vm, node)
         how = why_there(scene, vm, node, stays)
         group = seated(scene, scene.book.group(vm.name))
         return Draft(
-            relies=(VIEW, *needs.keys_for(scene, vm.spec)),
+            relies=(VIEW, *requirements.keys_for(scene, vm.spec)),
             puts=((vm_key(vm.name), row.data()), *group_puts(scene, group)),
-            notes=(chronicle.group_coming_online(vm.name, node, row.epoch, how),),
+            notes=(entries.group_coming_online(vm.name, node, row.epoch, how),),
         )
 
 
@@ -199,19 +203,19 @@ class FailOver:
         reason = f"node {vm.owner}, the source, was removed from the cluster"
         row, puts, notes = released(scene, vm, reason)
         heard_at = scene.last_heard(vm.owner, self.incarnation)
-        notes.insert(0, chronicle.owner_lost(vm.name, vm.owner, vm.epoch, heard_at))
+        notes.insert(0, entries.owner_lost(vm.name, vm.owner, vm.epoch, heard_at))
         if vm.on:
             row, more_puts, more_notes = self._elsewhere(scene, row)
             puts += more_puts
             notes += more_notes
         puts.append((vm_key(vm.name), row.data()))
-        relied = (VIEW, *needs.keys_for(scene, vm.spec))
+        relied = (VIEW, *requirements.keys_for(scene, vm.spec))
         return Draft(relies=relied, puts=tuple(puts), notes=tuple(notes))
 
     def _elsewhere(self, scene: Scene, vm: VmRow) -> tuple[VmRow, Puts, list[Note]]:
         group, cold = scene.book.group(vm.name), began_cold(scene)
         if cold and not group.number("PersistentState"):
-            note = chronicle.group_stays_offline(vm.name, vm.owner)
+            note = entries.group_stays_offline(vm.name, vm.owner)
             return replace(vm, on=False), [], [note]
         if cold and group.preferred:
             # Who gets it is decided at the next look, until when it may have to wait.
@@ -220,11 +224,11 @@ class FailOver:
         node = place_for(scene, vm, stays=cold)
         if node is None:
             reason = without_place(scene, vm)
-            note = chronicle.group_without_place(vm.name, reason)
+            note = entries.group_without_place(vm.name, reason)
             return replace(vm, waiting=reason), [], [note]
         row = given(scene, vm, node)
         how = f"It starts cold, from its specification. {why_there(scene, vm, node, cold)}"
-        note = chronicle.group_coming_online(vm.name, node, row.epoch, how)
+        note = entries.group_coming_online(vm.name, node, row.epoch, how)
         return row, group_puts(scene, seated(scene, group)), [note]
 
 
@@ -236,7 +240,7 @@ def released(scene: Scene, vm: VmRow, reason: str) -> tuple[VmRow, Puts, list[No
         return replace(vm, live=False, waiting="", saves=None), puts, notes
     ended = aborted(attempt, Outcome.FAILED, reason)
     epoch = Epoch(vm.epoch + 1)
-    note = chronicle.migration_failed(vm.name, attempt.id, vm.owner, epoch, reason)
+    note = entries.migration_failed(vm.name, attempt.id, vm.owner, epoch, reason)
     row = replace(vm, live=False, epoch=epoch, waiting="", saves=None)
     return row, [*puts, (attempt_key(attempt.id), ended.data())], [*notes, note]
 

@@ -3,9 +3,9 @@
 from collections.abc import Set
 
 from coordinator.groups import processors
-from coordinator.scene import Scene
-from coordinator.storage import needs
+from coordinator.storage.vm import requirements
 from coordinator.store.group_rows import GroupRow
+from coordinator.txn.state import Scene
 from protocol.names import NodeName, NodeState, VmName
 
 NO_GROUP = GroupRow(VmName(""))
@@ -92,12 +92,12 @@ def fitting(
     """
     reserved, tally = reserved_bytes(scene), scene.book.tally
     vm = scene.book.vms.get(group.name)
-    stays_on = None if vm is None else needs.only_node(scene, vm)
+    stays_on = None if vm is None else requirements.only_node(scene, vm)
     found = []
     for node in node_list(scene, group):
         if node in avoid or not group.may_be_on(node) or stays_on not in (None, node):
             continue
-        if vm is not None and not needs.may_run(scene, node, vm.spec):
+        if vm is not None and not requirements.may_run(scene, node, vm.spec):
             continue
         if vm is not None and not processors.fits(scene, node, vm):
             continue

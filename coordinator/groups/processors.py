@@ -9,8 +9,8 @@ from collections.abc import Collection
 from dataclasses import replace
 
 from coordinator.requests import Declined
-from coordinator.scene import Scene
 from coordinator.store.rows import VmRow
+from coordinator.txn.state import Scene
 from protocol.names import NodeName, VmSpec
 from protocol.processors import PROCESSORS, Maker, Processor
 

@@ -7,17 +7,17 @@ because the guest's disks go on, too.
 
 from dataclasses import dataclass, replace
 
+from coordinator.eventlog import saved_state as chronicle
 from coordinator.events import RequestId
 from coordinator.groups.group_properties import OfflineAction
+from coordinator.groups.lifecycle import TurnOff, wished
 from coordinator.groups.ownership import group_puts
-from coordinator.groups.wishes import TurnOff, wished
 from coordinator.migration import admission
-from coordinator.pen import Draft
 from coordinator.requests import Declined
-from coordinator.scene import Scene
-from coordinator.shown import chronicle_saving as chronicle
 from coordinator.store.group_rows import GroupRow
 from coordinator.store.rows import VIEW, VmRow, vm_key
+from coordinator.txn.state import Scene
+from coordinator.txn.writer import Draft
 from protocol.names import Epoch, Incarnation, VmName
 
 

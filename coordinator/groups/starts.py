@@ -1,8 +1,8 @@
 """At most 32 VMs start on a node at once; the others wait in the order in which they came."""
 
 from coordinator.membership.agents import Agent
-from coordinator.scene import Scene
 from coordinator.store.rows import VmRow
+from coordinator.txn.state import Scene
 from protocol.names import Hold, NodeName, VmName
 
 IN_FLIGHT_MAX = 32

@@ -2,6 +2,8 @@
 
 from dataclasses import dataclass, replace
 
+from coordinator.eventlog import entries, saved_state
+from coordinator.eventlog.entries import Note
 from coordinator.groups.ownership import (
     Puts,
     cleaning_up,
@@ -12,13 +14,11 @@ from coordinator.groups.ownership import (
 )
 from coordinator.groups.placement import next_node
 from coordinator.groups.restarting import Remedy, forgiven, judge
-from coordinator.pen import Draft
-from coordinator.scene import Scene
-from coordinator.shown import chronicle, chronicle_saving
-from coordinator.shown.chronicle import Note
-from coordinator.storage import needs
+from coordinator.storage.vm import requirements
 from coordinator.store.group_rows import GroupRow
 from coordinator.store.rows import VIEW, VmRow, vm_key
+from coordinator.txn.state import Scene
+from coordinator.txn.writer import Draft
 from protocol.names import Epoch, Incarnation, NodeName, SavedState, VmName
 
 MACHINE, CONFIGURATION = "machine", "configuration"
@@ -59,39 +59,39 @@ class TakeStopped:
             # With a wish to run it is on the move, or its node gives its groups away, or it was
             # started anew before the stop was answered.
             more_puts = []
-            more_notes = [chronicle.group_offline(vm.name, vm.owner, vm.epoch)]
+            more_notes = [entries.group_offline(vm.name, vm.owner, vm.epoch)]
         if self.saved and vm.saves is not False:
             node = NodeName("") if vm.spec.home else vm.owner
             row = replace(row, spec=replace(row.spec, saved=SavedState(self.epoch, node)))
-            more_notes.append(chronicle_saving.saved(vm.name, vm.owner, vm.epoch))
+            more_notes.append(saved_state.saved(vm.name, vm.owner, vm.epoch))
         elif vm.saves and vm.spec.saved is None:
-            more_notes.append(chronicle_saving.save_cut(vm.name, vm.owner, vm.epoch, self.reason))
+            more_notes.append(saved_state.save_cut(vm.name, vm.owner, vm.epoch, self.reason))
         puts += more_puts
         notes += more_notes
         puts.append((vm_key(vm.name), row.data()))
-        relied = (VIEW, *needs.keys_for(scene, vm.spec))
+        relied = (VIEW, *requirements.keys_for(scene, vm.spec))
         return Draft(relies=relied, puts=tuple(puts), notes=tuple(notes))
 
     def _failed(self, scene: Scene, vm: VmRow, group: GroupRow) -> tuple[VmRow, Puts, list[Note]]:
         kind = KINDS[self.part]
-        notes = [chronicle.resource_failed(vm.name, vm.owner, vm.epoch, self.reason, kind)]
+        notes = [entries.resource_failed(vm.name, vm.owner, vm.epoch, self.reason, kind)]
         cleaning, size = cleaning_up(scene, vm.name), vm.spec.memory_bytes
         other = next_node(scene, size, group, vm.owner, cleaning)
         verdict = judge(group, self.part, other is not None, len(scene.book.nodes), scene.wall)
         match verdict.remedy:
             case Remedy.STAY_FAILED:
-                notes.append(chronicle.group_failed(vm.name, vm.owner, verdict.why))
+                notes.append(entries.group_failed(vm.name, vm.owner, verdict.why))
                 return replace(vm, failed=self.reason), group_puts(scene, verdict.group), notes
             case Remedy.FAIL_OVER:
                 assert other is not None
-                notes.append(chronicle.group_failing_over(vm.name, vm.owner, other))
+                notes.append(entries.group_failing_over(vm.name, vm.owner, other))
                 # Given in a transaction of its own, once it is written that nobody has it.
                 return vm, group_puts(scene, replace(verdict.group, move_to=other)), notes
             case Remedy.RESTART if vm.owner in cleaning or not _may_restart(scene, vm):
                 return vm, group_puts(scene, verdict.group), notes
             case Remedy.RESTART:
                 row = given(scene, vm, vm.owner)
-                notes.append(chronicle.group_coming_online(vm.name, vm.owner, row.epoch))
+                notes.append(entries.group_coming_online(vm.name, vm.owner, row.epoch))
                 return row, group_puts(scene, seated(scene, verdict.group)), notes
 
 
@@ -105,7 +105,7 @@ def _may_restart(scene: Scene, vm: VmRow) -> bool:
         and agent.welcomed
         and scene.may_own(vm.owner, agent.incarnation)
         and scene.book.group(vm.name).may_be_on(vm.owner)
-        and needs.may_run(scene, vm.owner, vm.spec)
+        and requirements.may_run(scene, vm.owner, vm.spec)
     )
 
 
@@ -124,7 +124,7 @@ class Retry:
         row = replace(vm, failed="")
         return Draft(
             puts=((vm_key(vm.name), row.data()), *group_puts(scene, forgiven(group))),
-            notes=(chronicle.group_retried(vm.name, vm.owner),),
+            notes=(entries.group_retried(vm.name, vm.owner),),
         )
 
 
@@ -150,5 +150,5 @@ class Deadlocked:
         if vm.waiting == reason:
             return None
         row = replace(vm, waiting=reason)
-        notes = chronicle.resource_deadlocked(vm.name, vm.owner, vm.epoch, reason)
+        notes = entries.resource_deadlocked(vm.name, vm.owner, vm.epoch, reason)
         return Draft(puts=((vm_key(vm.name), row.data()),), notes=notes)

@@ -34,14 +34,14 @@ from coordinator.events import (
     Tick,
     WorkId,
 )
-from coordinator.neighbours import Neighbours
+from coordinator.multicluster.neighbours import Neighbours
 from coordinator.requests import Declined, Request, Response, Unknown
-from coordinator.shown.picture import Picture
+from coordinator.status.snapshot import Picture
 from coordinator.store.interface import Applied, Indefinite, Row, Store, Txn
 from protocol.errors import PeerUnreachable, ProtocolError, StoreError, StoreIndefinite
-from protocol.io.haste import Haste
 from protocol.io.link import Link
 from protocol.io.outbox import Outbox
+from protocol.io.realtime import Haste
 from protocol.messages import FromAgent, Message, ToAgent
 from protocol.names import AttemptId
 

@@ -11,10 +11,10 @@ from coordinator.events import LinkId
 from coordinator.leadership.candidacy import Rival
 from coordinator.leadership.leading import Phase
 from coordinator.requests import Declined
-from coordinator.scene import Scene
-from coordinator.shown.picture import Picture, picture_of
-from coordinator.store.book import PREFIXES, Book
+from coordinator.status.snapshot import Picture, picture_of
+from coordinator.store.cache import PREFIXES, Book
 from coordinator.store.interface import TERM_KEY, Row, term_of
+from coordinator.txn.state import Scene
 from protocol.messages import Hello, RouteReport
 from protocol.names import Term, View
 

@@ -11,26 +11,26 @@ import enum
 from dataclasses import dataclass
 
 from coordinator.actions import ReadRows, TakeTerm, Transact
-from coordinator.desk import Desk
+from coordinator.eventlog import entries
 from coordinator.events import WorkId
 from coordinator.groups.ownership import RaiseEpoch
-from coordinator.leadership import doorstep, staleness
+from coordinator.leadership import hello_checks, staleness
 from coordinator.membership.views import ProposeAgain
-from coordinator.pen import Draft
-from coordinator.scene import Scene
-from coordinator.shown import chronicle
-from coordinator.store.book import PREFIXES, Book
-from coordinator.store.interface import Applied, Result, Row, StaleTerm, Txn
-from coordinator.votes import quorum
-from coordinator.votes.arbitration import (
+from coordinator.quorum import majority
+from coordinator.quorum.arbitration import (
     could_decide,
     have_quorum,
     holders,
     vote_configs,
     with_witness,
 )
-from coordinator.votes.forcing import Force
-from coordinator.votes.witness_watch import WitnessWatch
+from coordinator.quorum.force import Force
+from coordinator.quorum.witness_watch import WitnessWatch
+from coordinator.store.cache import PREFIXES, Book
+from coordinator.store.interface import Applied, Result, Row, StaleTerm, Txn
+from coordinator.txn.context import Desk
+from coordinator.txn.state import Scene
+from coordinator.txn.writer import Draft
 from protocol.names import NodeName, Term
 
 RETRY_S = 0.2
@@ -205,7 +205,8 @@ def configured_heard(scene: Scene) -> set[NodeName]:
     return {
         agent.node
         for agent in scene.agents
-        if doorstep.belongs(scene, agent.hello) and not doorstep.why_turned_away(scene, agent.hello)
+        if hello_checks.belongs(scene, agent.hello)
+        and not hello_checks.why_turned_away(scene, agent.hello)
     }
 
 
@@ -229,7 +230,7 @@ def answering_since(scene: Scene) -> float:
     """
     heard_at = scene.agents.heard_at()
     since = [
-        quorum.quorum_since(config, heard_at, holders(scene, config))
+        majority.quorum_since(config, heard_at, holders(scene, config))
         for config in vote_configs(scene)
     ]
     return max(scene.led_at, min(since)) if since else float("inf")
@@ -250,16 +251,16 @@ def start_above_all(desk: Desk) -> None:
     desk.pen.put(ProposeAgain())
 
 
-def quorum_lost(scene: Scene) -> chronicle.Note:
+def quorum_lost(scene: Scene) -> entries.Note:
     heard = {agent.node for agent in scene.agents if not scene.silent(agent.node)}
     present, config = min(
         (
-            (quorum.votes_of(config, heard, with_witness(scene, config, heard)), config)
+            (majority.votes_of(config, heard, with_witness(scene, config, heard)), config)
             for config in vote_configs(scene)
         ),
         key=lambda pair: pair[0] - pair[1].needed,
     )
-    return chronicle.quorum_lost(present, config.needed, config.total)
+    return entries.quorum_lost(present, config.needed, config.total)
 
 
 def waiting_for(phase: Phase, scene: Scene, copy_waits: str = "") -> str:
@@ -282,7 +283,7 @@ def waiting_for(phase: Phase, scene: Scene, copy_waits: str = "") -> str:
     short = []
     for config in vote_configs(scene):
         held = with_witness(scene, config, heard)
-        votes = quorum.votes_of(config, heard, held)
+        votes = majority.votes_of(config, heard, held)
         told = f"{votes} votes are heard and {config.needed} are needed"
         if config.witness is not None and config.witness_votes and not held:
             told += f", and none of these nodes holds the witness {config.witness.name}"

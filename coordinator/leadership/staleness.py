@@ -5,17 +5,17 @@ store's own means that the store was put back from a backup. Then a quorum of no
 start above everything: who is missing may live by what the store has lost.
 """
 
-from coordinator.leadership import doorstep
+from coordinator.leadership import hello_checks
 from coordinator.membership.agents import Agent
-from coordinator.scene import Scene
-from coordinator.votes.arbitration import vote_configs
+from coordinator.quorum.arbitration import vote_configs
+from coordinator.txn.state import Scene
 from protocol.names import NodeName, ViewNumber
 
 
 def learn_numbers(scene: Scene) -> None:
     """Remember the newest numbers that configured nodes tell of; what follows starts above them."""
     for agent in scene.agents:
-        if doorstep.belongs(scene, agent.hello) and not doorstep.why_turned_away(
+        if hello_checks.belongs(scene, agent.hello) and not hello_checks.why_turned_away(
             scene, agent.hello
         ):
             view, index = told_by(agent)
@@ -42,7 +42,7 @@ def knows_more(scene: Scene, agent: Agent) -> bool:
     if view <= row.view.number and index <= newest:
         return False
     hello = agent.hello
-    return doorstep.belongs(scene, hello) and not doorstep.why_turned_away(scene, hello)
+    return hello_checks.belongs(scene, hello) and not hello_checks.why_turned_away(scene, hello)
 
 
 def unheard(scene: Scene) -> tuple[NodeName, ...]:

@@ -3,18 +3,18 @@
 import math
 from dataclasses import dataclass, replace
 
+from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.groups.placement import best_node
 from coordinator.membership import properties
 from coordinator.membership.views import OPERATOR_EVICTED, left_by, next_number
 from coordinator.migration import admission
-from coordinator.pen import Draft
+from coordinator.quorum import assignment as votes
 from coordinator.requests import Declined
-from coordinator.scene import Scene
-from coordinator.shown import chronicle
-from coordinator.store.gone_rows import EvictedRow, evicted_key
 from coordinator.store.rows import VIEW, Dropped, ViewRow, VmRow, node_key, vm_key
-from coordinator.votes import dealing as votes
+from coordinator.store.tombstones import EvictedRow, evicted_key
+from coordinator.txn.state import Scene
+from coordinator.txn.writer import Draft
 from protocol.names import NodeName, NodeState, View
 
 
@@ -46,7 +46,7 @@ class Evict:
         puts = [(VIEW, written.data()), (evicted_key(node), evicted.data())]
         puts += [(vm_key(vm.name), vm.data()) for vm in _inherited(scene, node)]
         return Draft(
-            puts=tuple(puts), deletes=(node_key(node),), notes=(chronicle.node_evicted(node),)
+            puts=tuple(puts), deletes=(node_key(node),), notes=(entries.node_evicted(node),)
         )
 
     def answer(self, scene: Scene) -> dict[str, object]:

@@ -2,19 +2,13 @@
 
 from dataclasses import dataclass
 
+from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.membership.evicting import check_delay
 from coordinator.membership.installations import why_unfit
 from coordinator.membership.views import next_number
 from coordinator.networks.networks import as_member, is_reachable
-from coordinator.pen import Draft
-from coordinator.requests import Declined, FormCluster
-from coordinator.scene import Scene
-from coordinator.shown import chronicle
-from coordinator.store.gone_rows import evicted_key
-from coordinator.store.rows import CLUSTER, VIEW, ClusterRow, NodeRow, ViewRow, node_key
-from coordinator.validation import deciding
-from coordinator.votes.dealing import (
+from coordinator.quorum.assignment import (
     WITNESS_OF,
     config_for,
     default_mode,
@@ -22,7 +16,13 @@ from coordinator.votes.dealing import (
     present,
     why_not,
 )
-from coordinator.votes.witnesses import why_mode_unfit, why_place_unfit
+from coordinator.quorum.witnesses import why_mode_unfit, why_place_unfit
+from coordinator.requests import Declined, FormCluster
+from coordinator.store.rows import CLUSTER, VIEW, ClusterRow, NodeRow, ViewRow, node_key
+from coordinator.store.tombstones import evicted_key
+from coordinator.txn.state import Scene
+from coordinator.txn.writer import Draft
+from coordinator.validation import deciding
 from protocol.names import NodeName, Personality, QuorumMode, View, Witness
 
 
@@ -66,9 +66,9 @@ class Form:
         )
         puts = [(CLUSTER, cluster.data()), (VIEW, view.data())]
         puts += [(node_key(node.name), node.data()) for node in nodes]
-        notes = [chronicle.cluster_formed(body.name, names, deciding.told(judged))]
+        notes = [entries.cluster_formed(body.name, names, deciding.told(judged))]
         if witness is None and len(names) % 2 == 0:
-            notes.append(chronicle.witness_wanting(len(names)))
+            notes.append(entries.witness_wanting(len(names)))
         return Draft(puts=tuple(puts), notes=tuple(notes))
 
     def _refusal(self, scene: Scene) -> Declined | None:
@@ -161,7 +161,7 @@ class Join:
             relies=(CLUSTER,),
             puts=((VIEW, view.data()), (node_key(self.node), node.data())),
             deletes=(evicted_key(self.node),) if self.node in scene.book.evicted else (),
-            notes=(chronicle.node_configured(self.node, deciding.told(judged)),),
+            notes=(entries.node_configured(self.node, deciding.told(judged)),),
         )
 
 

@@ -2,13 +2,13 @@
 
 from dataclasses import dataclass
 
-from coordinator.desk import Desk, Tell
+from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.membership.agents import Agent
-from coordinator.pen import Draft
 from coordinator.requests import Accepted, Declined, SetInstallation, Unknown
-from coordinator.scene import Scene
-from coordinator.shown import chronicle
+from coordinator.txn.context import Desk, Tell
+from coordinator.txn.state import Scene
+from coordinator.txn.writer import Draft
 from protocol.installation import Installation
 from protocol.messages import ChangeInstallation, InstallationChanged
 from protocol.names import ClusterId, Incarnation, NodeName
@@ -108,7 +108,7 @@ class Installations:
     def _became(self, agent: Agent, now: Installation) -> None:
         before, agent.installation = agent.installation, now
         if before.clustering is not now.clustering:
-            note = chronicle.clustering_installed(agent.node, now.clustering)
+            note = entries.clustering_installed(agent.node, now.clustering)
             self._desk.pen.put(Tell((note,)))
 
     def tick(self) -> None:

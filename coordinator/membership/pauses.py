@@ -3,14 +3,15 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
+from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.migration import admission
-from coordinator.pen import Draft
 from coordinator.requests import Declined
-from coordinator.scene import Scene
-from coordinator.shown import chronicle
-from coordinator.storage import disks, needs
+from coordinator.storage.disks import queries
+from coordinator.storage.vm import requirements
 from coordinator.store.rows import NodeRow, node_key
+from coordinator.txn.state import Scene
+from coordinator.txn.writer import Draft
 from protocol.names import NodeName, NodeState, VmName
 
 
@@ -34,7 +35,7 @@ class Pause:
             sentence = f"Node {self.node} is paused already: resume it first."
             return Declined(409, "node-paused", sentence)
         paused = replace(row, paused=True, draining=self.drain)
-        note = chronicle.node_paused(self.node, self.drain)
+        note = entries.node_paused(self.node, self.drain)
         return Draft(puts=((node_key(self.node), paused.data()),), notes=(note,))
 
 
@@ -53,7 +54,7 @@ class Resume:
             sentence = f"Node {self.node} is not paused: there is nothing to resume."
             return Declined(409, "node-not-paused", sentence)
         resumed = replace(row, paused=False, draining=False)
-        note = chronicle.node_resumed(self.node)
+        note = entries.node_resumed(self.node)
         return Draft(puts=((node_key(self.node), resumed.data()),), notes=(note,))
 
 
@@ -68,7 +69,7 @@ class EndDrain:
         if row is None or not row.draining:
             return None
         ended = replace(row, draining=False)
-        note = chronicle.drain_ended(self.node, still_on(scene, self.node))
+        note = entries.drain_ended(self.node, still_on(scene, self.node))
         return Draft(puts=((node_key(self.node), ended.data()),), notes=(note,))
 
 
@@ -88,13 +89,13 @@ def next_to_move(
     """
     held = scene.held
     life = None if held is None else held.incarnation_of(row.name)
-    if life is not None and disks.holds_back(scene, life):
+    if life is not None and queries.holds_back(scene, life):
         return None
     candidates = [
         vm
         for vm in still_on(scene, row.name)
         if tries.get(vm, 0) < scene.config.drain_tries
-        and needs.only_node(scene, scene.book.vms[vm]) is None
+        and requirements.only_node(scene, scene.book.vms[vm]) is None
     ]
     if not candidates:
         return None if admission.taking_part(scene, row.name) else EndDrain(row.name)

@@ -6,19 +6,19 @@ Only what an operator sets is held to a range: a lab may be formed with clocks f
 from dataclasses import dataclass, replace
 from typing import Any
 
+from coordinator.eventlog.entries import Note
+from coordinator.eventlog.storage import volumes_enabled
 from coordinator.events import RequestId
-from coordinator.pen import Draft
 from coordinator.requests import Declined
-from coordinator.scene import Scene
-from coordinator.shown.chronicle import Note
-from coordinator.shown.chronicle_storage import volumes_enabled
-from coordinator.storage.csv_settings import checked_property, csv_enabled, volumes_root
-from coordinator.store.book import Book
+from coordinator.storage.volumes.settings import checked_property, csv_enabled, volumes_root
+from coordinator.store.cache import Book
 from coordinator.store.rows import CLUSTER, ClusterRow
+from coordinator.txn.state import Scene
+from coordinator.txn.writer import Draft
 from protocol.disks import SHARED_VOLUMES_ROOT, VOLUME_CHARS_MAX
+from protocol.migration_options import DELTA_BYTES_MAX, STREAMS_MAX, ZSTD_LEVELS, Compress
 from protocol.names import Personality, Timing
-from protocol.naming import unknown
-from protocol.travel import DELTA_BYTES_MAX, STREAMS_MAX, ZSTD_LEVELS, Compress
+from protocol.suggestions import unknown
 
 Value = int | str
 

@@ -8,15 +8,15 @@ kept.
 
 from dataclasses import dataclass
 
+from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.membership.evicting import check_delay
-from coordinator.pen import Draft
 from coordinator.requests import Declined
-from coordinator.scene import Scene
-from coordinator.shown import chronicle
-from coordinator.store.gone_rows import GoneClusterRow, evicted_key, gone_cluster_key
 from coordinator.store.network_rows import MIGRATION_NETWORKS, network_key
 from coordinator.store.rows import CLUSTER, VIEW, node_key
+from coordinator.store.tombstones import GoneClusterRow, evicted_key, gone_cluster_key
+from coordinator.txn.state import Scene
+from coordinator.txn.writer import Draft
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +41,7 @@ class RemoveAll:
         return Draft(
             puts=((gone_cluster_key(gone.id), gone.data()),),
             deletes=tuple(deletes),
-            notes=(chronicle.cluster_removed(gone.name, tuple(sorted(book.nodes))),),
+            notes=(entries.cluster_removed(gone.name, tuple(sorted(book.nodes))),),
         )
 
     def answer(self, scene: Scene) -> dict[str, object]:

@@ -7,15 +7,15 @@ connected, is shown Down, and is in no view until the node is started again.
 
 from dataclasses import dataclass, replace
 
+from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.migration import admission
-from coordinator.pen import Draft
+from coordinator.quorum import assignment as votes
 from coordinator.requests import Declined
-from coordinator.scene import Scene
-from coordinator.shown import chronicle
-from coordinator.storage import disks
+from coordinator.storage.disks import queries
 from coordinator.store.rows import node_key
-from coordinator.votes import dealing as votes
+from coordinator.txn.state import Scene
+from coordinator.txn.writer import Draft
 from protocol.names import Member, NodeName
 
 OPERATOR_STOPPED = "an operator has stopped it"
@@ -31,7 +31,7 @@ def why_leaving(scene: Scene, member: Member) -> str:
     """Why a member goes of its own accord: it is stopped and has nothing left; empty if not so."""
     if not must_give_away(scene, member.node) or has_groups(scene, member):
         return ""
-    if disks.holds_back(scene, member.incarnation):
+    if queries.holds_back(scene, member.incarnation):
         return ""
     return OPERATOR_STOPPED
 
@@ -63,7 +63,7 @@ class Stop:
         if refusal is not None:
             return refusal
         stopped = replace(row, stopped=True, draining=False)
-        note = chronicle.node_stopped(self.node)
+        note = entries.node_stopped(self.node)
         return Draft(puts=((node_key(self.node), stopped.data()),), notes=(note,))
 
     def answer(self, scene: Scene) -> dict[str, object]:
@@ -96,7 +96,7 @@ class Start:
             sentence = f"Node {self.node} is not stopped: there is nothing to start."
             return Declined(409, "node-not-stopped", sentence)
         started = replace(row, stopped=False)
-        note = chronicle.node_started(self.node)
+        note = entries.node_started(self.node)
         return Draft(puts=((node_key(self.node), started.data()),), notes=(note,))
 
     def answer(self, scene: Scene) -> dict[str, object]:

@@ -3,17 +3,17 @@
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 
+from coordinator.eventlog import entries
 from coordinator.membership import links
 from coordinator.membership.agents import Agent
 from coordinator.membership.stopping import OPERATOR_STOPPED, why_leaving
 from coordinator.networks.networks import as_member, is_reachable
-from coordinator.pen import Draft
-from coordinator.scene import Scene
-from coordinator.shown import chronicle
+from coordinator.quorum import arbitration, majority
+from coordinator.quorum.arbitration import vote_configs
+from coordinator.quorum.assignment import next_index
 from coordinator.store.rows import VIEW, Dropped, ViewRow
-from coordinator.votes import arbitration, quorum
-from coordinator.votes.arbitration import vote_configs
-from coordinator.votes.dealing import next_index
+from coordinator.txn.state import Scene
+from coordinator.txn.writer import Draft
 from protocol.names import Incarnation, Member, NodeName, View, ViewNumber, VoteConfig
 
 LINKS_BROKEN = "its links to members that stay are broken"
@@ -200,7 +200,7 @@ def comes_to_hold(scene: Scene) -> bool:
         return False
     acked = acked_by(scene, row.view)
     return all(
-        quorum.has_quorum(config, acked, witness_acked(scene, row.view, config))
+        majority.has_quorum(config, acked, witness_acked(scene, row.view, config))
         for config in vote_configs(scene)
     )
 
@@ -265,11 +265,11 @@ class ProposeAgain:
         return Draft(puts=((VIEW, again.data()),))
 
 
-def _gone_note(scene: Scene, out: Dropped, number: ViewNumber) -> chronicle.Note:
+def _gone_note(scene: Scene, out: Dropped, number: ViewNumber) -> entries.Note:
     if out.reason in (OPERATOR_STOPPED, OPERATOR_EVICTED):
-        return chronicle.node_left(out.node, out.incarnation, number, out.reason)
+        return entries.node_left(out.node, out.incarnation, number, out.reason)
     heard_at = scene.last_heard(out.node, out.incarnation)
-    return chronicle.node_removed(out.node, out.incarnation, number, out.reason, heard_at)
+    return entries.node_removed(out.node, out.incarnation, number, out.reason, heard_at)
 
 
 @dataclass(frozen=True, slots=True)
@@ -286,7 +286,7 @@ class MarkHeld:
         gone = [out for out in row.dropped if out.incarnation in before]
         notes = [_gone_note(scene, out, self.number) for out in gone]
         notes += [
-            chronicle.node_joined(member.node, member.incarnation, self.number)
+            entries.node_joined(member.node, member.incarnation, self.number)
             for member in row.view.members
             if member.incarnation not in before
         ]

@@ -10,16 +10,16 @@ from coordinator.groups.placement import (
     free_bytes,
     node_memory_bytes,
 )
-from coordinator.migration import travels
+from coordinator.migration import options
 from coordinator.networks import switches
 from coordinator.requests import CreateVm, Declined
-from coordinator.scene import Scene
-from coordinator.storage import needs, vm_disks, vm_files
+from coordinator.storage.vm import disks, files, requirements
 from coordinator.store.rows import AttemptRow, VmRow
+from coordinator.txn.state import Scene
 from protocol.errors import Refused
+from protocol.migration_options import Travel
 from protocol.names import PAGE_BYTES, POLICIES, NodeName, NodeState, VmName, VmSpec
-from protocol.naming import unknown
-from protocol.travel import Travel
+from protocol.suggestions import unknown
 from protocol.workload import format_size, why_no_disk
 
 NAME_PATTERN = re.compile(r"[A-Za-z0-9]([A-Za-z0-9_.-]{0,62}[A-Za-z0-9])?")
@@ -49,7 +49,7 @@ def busy_with(scene: Scene, node: NodeName) -> AttemptRow | None:
     a time.
     """
     attempts = taking_part(scene, node)
-    return attempts[0] if len(attempts) >= travels.places(scene.book) else None
+    return attempts[0] if len(attempts) >= options.places(scene.book) else None
 
 
 def check_vm_name(vm: VmName) -> Declined | None:
@@ -98,17 +98,17 @@ def check_spec(scene: Scene, spec: VmSpec) -> Declined | None:
 def node_for_new_vm(scene: Scene, body: CreateVm) -> NodeName | Declined:
     """The node that the operator named or that placement finds."""
     size = body.spec.memory_bytes
-    if refusal := vm_files.check_volumes(scene, body.vm, body.spec, body.start):
+    if refusal := files.check_volumes(scene, body.vm, body.spec, body.start):
         return refusal
     if body.node is None:
-        away = vm_files.without_volumes(scene, body.spec) | switches.without(scene, body.spec)
+        away = files.without_volumes(scene, body.spec) | switches.without(scene, body.spec)
         refusal = switches.check_anywhere(scene, body.vm, body.spec)
         return best_node(scene, size, away) or refusal or no_room(scene, size)
     if refusal := check_receiving(scene, body.node):
         return refusal
     if refusal := switches.check(scene, body.node, body.vm, body.spec):
         return refusal
-    if body.start and (refusal := vm_files.check_reached(scene, body.node, body.spec)):
+    if body.start and (refusal := files.check_reached(scene, body.node, body.spec)):
         return refusal
     return body.node if free_bytes(scene, body.node) >= size else too_little(scene, body.node, size)
 
@@ -198,7 +198,7 @@ def check_source(scene: Scene, vm: VmRow) -> Declined | None:
     owner = scene.agents.living(vm.owner, vm.owner_incarnation)
     if owner is None or not scene.may_own(vm.owner, owner.incarnation):
         return source_away(vm)
-    if not vm_disks.is_ready(scene, vm):
+    if not disks.is_ready(scene, vm):
         sentence = f"The disk of VM {vm.name} is not online on node {vm.owner} yet: wait for that."
         return Declined(409, "disk-pending", sentence)
     if not owner.online_at(vm.name, vm.epoch):
@@ -243,7 +243,7 @@ def check_place(
     scene: Scene, node: NodeName, kept: Mapping[NodeName, int] = NOTHING_KEPT
 ) -> Declined | None:
     """Why `node` cannot take part in one more migration; `kept` places are for others."""
-    places = travels.places(scene.book)
+    places = options.places(scene.book)
     attempt = busy_with(scene, node)
     if attempt is not None:
         many = "one" if places == 1 else str(places)
@@ -264,7 +264,7 @@ def check_target(
     """Why `vm` cannot go to `target` now."""
     if target == vm.owner:
         return there_already(vm)
-    if refusal := needs.check_may_leave(scene, vm):
+    if refusal := requirements.check_may_leave(scene, vm):
         return refusal
     if refusal := check_receiving(scene, target) or check_place(scene, target, kept):
         return refusal
@@ -275,7 +275,7 @@ def check_target(
         return refusal
     if refusal := processors.check(scene, target, vm):
         return refusal
-    if refusal := vm_files.check_reached(scene, target, vm.spec):
+    if refusal := files.check_reached(scene, target, vm.spec):
         return refusal
     if free_bytes(scene, target) < vm.spec.memory_bytes:
         return too_little(scene, target, vm.spec.memory_bytes)
@@ -298,12 +298,12 @@ def migration_target(
         return check_source(scene, row) or check_target(scene, row, target) or (row, target)
     if refusal := check_source(scene, row) or check_place(scene, row.owner, kept):
         return refusal
-    if refusal := needs.check_may_leave(scene, row):
+    if refusal := requirements.check_may_leave(scene, row):
         return refusal
     if target is not None:
         return check_target(scene, row, target, kept) or (row, target)
     busy = {node for node in scene.book.nodes if check_place(scene, node, kept) is not None}
-    away = vm_files.without_volumes(scene, row.spec) | processors.without(scene, row.spec)
+    away = files.without_volumes(scene, row.spec) | processors.without(scene, row.spec)
     away |= {row.owner}
     group, size = scene.book.group(vm), row.spec.memory_bytes
     chosen = best_node(scene, size, busy | away, None, group)

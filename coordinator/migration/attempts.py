@@ -3,20 +3,21 @@
 from dataclasses import dataclass, replace
 from typing import Any
 
+from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.groups.ownership import aborted, group_puts, seated
-from coordinator.migration import admission, queue, travels
+from coordinator.migration import admission, options, queue
 from coordinator.migration.records import merged, unbegun, with_rounds
-from coordinator.pen import Draft
 from coordinator.requests import Declined
-from coordinator.scene import Scene
-from coordinator.shown import chronicle
-from coordinator.storage import vm_disks
+from coordinator.storage.vm import disks
 from coordinator.store.disk_rows import disk_key
 from coordinator.store.prediction_row import Prediction
 from coordinator.store.queue_rows import QueuedRow, queued_key
 from coordinator.store.rows import VIEW, AttemptRow, VmRow, attempt_key, vm_key
+from coordinator.txn.state import Scene
+from coordinator.txn.writer import Draft
 from protocol.messages import Part, RoundRecord
+from protocol.migration_options import Travel
 from protocol.names import (
     AttemptId,
     Decision,
@@ -28,7 +29,6 @@ from protocol.names import (
     Verify,
     VmName,
 )
-from protocol.travel import Travel
 
 
 def next_id(scene: Scene) -> AttemptId:
@@ -49,8 +49,8 @@ def begun(scene: Scene, row: AttemptRow, vm: VmRow, node: NodeName) -> Draft:
         target_incarnation=target.incarnation,
         epoch=vm.epoch,
         asked_at=scene.wall,
-        travel=travels.limited(scene, row.travel, vm.owner, node),
-        rates=travels.network_rates(scene),
+        travel=options.limited(scene, row.travel, vm.owner, node),
+        rates=options.network_rates(scene),
     )
     return Draft(
         relies=(VIEW,),
@@ -59,8 +59,8 @@ def begun(scene: Scene, row: AttemptRow, vm: VmRow, node: NodeName) -> Draft:
             (vm_key(vm.name), replace(vm, attempt=row.id).data()),
         ),
         notes=(
-            chronicle.group_moving(vm.name, row.id, vm.owner, node, vm.epoch),
-            chronicle.migration_started(vm.name, row.id, vm.owner, node, vm.epoch),
+            entries.group_moving(vm.name, row.id, vm.owner, node, vm.epoch),
+            entries.migration_started(vm.name, row.id, vm.owner, node, vm.epoch),
         ),
     )
 
@@ -85,10 +85,10 @@ class Open:
     def draft(self, scene: Scene) -> Draft | Declined:
         if scene.book.cluster is None:
             return Declined(409, "no-cluster", "There is no cluster yet: form one first.")
-        travel = travels.chosen(scene.book, self.travel)
+        travel = options.chosen(scene.book, self.travel)
         off = admission.check_policy(self.policy) or admission.check_travel(travel)
         if off is not None:
-            travel = travels.usual(scene.book)  # no row keeps what nobody can carry out
+            travel = options.usual(scene.book)  # no row keeps what nobody can carry out
         checked = off or self._checked(scene)
         if not isinstance(checked, Declined):
             new = self._row(scene, travel)
@@ -121,7 +121,7 @@ class Open:
         )
         return Draft(
             puts=((queued_key(new), row.data()),),
-            notes=(chronicle.migration_queued(self.vm, new, priority.value, why.sentence),),
+            notes=(entries.migration_queued(self.vm, new, priority.value, why.sentence),),
             attempt=new,
         )
 
@@ -129,7 +129,7 @@ class Open:
         row = refused(scene, self._row(scene, travel), why)
         return Draft(
             puts=((attempt_key(row.id), row.data()),),
-            notes=(chronicle.migration_refused(self.vm, row.id, why.sentence),),
+            notes=(entries.migration_refused(self.vm, row.id, why.sentence),),
             attempt=row.id,
             answer=why,
         )
@@ -200,19 +200,19 @@ class Commit:
         target, life = row.target, row.target_incarnation
         if target is None or life is None or not scene.may_own(target, life):
             return Declined(409, "target-left", f"node {target}, the target, left the membership")
-        if not vm_disks.are_with(scene, vm, row):
+        if not disks.are_with(scene, vm, row):
             return Declined(409, "disk-elsewhere", f"node {target} has not the disk of {vm.name}")
         decided = replace(row, decision=Decision.COMMITTED, outcome=Outcome.COMPLETED)
         epoch = Epoch(vm.epoch + 1)
         moved = replace(vm, owner=target, owner_incarnation=life, epoch=epoch)
         return Draft(
-            relies=(VIEW, *(disk_key(disk.id) for disk in vm_disks.rows_of(scene, vm.spec))),
+            relies=(VIEW, *(disk_key(disk.id) for disk in disks.rows_of(scene, vm.spec))),
             puts=(
                 (attempt_key(row.id), decided.data()),
                 (vm_key(vm.name), moved.data()),
                 *group_puts(scene, seated(scene, scene.book.group(vm.name))),
             ),
-            notes=(chronicle.migration_committed(vm.name, row.id, target, epoch),),
+            notes=(entries.migration_committed(vm.name, row.id, target, epoch),),
         )
 
 
@@ -233,7 +233,7 @@ class Abort:
         if row is None or row.decision is not Decision.OPEN:
             return self._too_late(row)
         outcome = Outcome.CANCELLED if self.cancelled else Outcome.FAILED
-        reason = self.reason + vm_disks.way_back(scene, row)
+        reason = self.reason + disks.way_back(scene, row)
         decided = aborted(self.seen.into(row), outcome, reason)
         puts = [(attempt_key(row.id), decided.data())]
         vm = scene.book.vms.get(row.vm)
@@ -241,7 +241,7 @@ class Abort:
         if vm is not None and vm.attempt == row.id and vm.epoch == row.epoch:
             epoch = Epoch(vm.epoch + 1)
             puts.append((vm_key(vm.name), replace(vm, epoch=epoch).data()))
-        word = chronicle.migration_cancelled if self.cancelled else chronicle.migration_failed
+        word = entries.migration_cancelled if self.cancelled else entries.migration_failed
         note = word(row.vm, row.id, row.source, epoch, reason)
         return Draft(puts=tuple(puts), notes=(note,))
 
@@ -253,7 +253,7 @@ class Abort:
             outcome=Outcome.CANCELLED,
             ended_at=scene.wall,
         )
-        note = chronicle.migration_cancelled(row.vm, row.id, row.source, row.epoch, self.reason)
+        note = entries.migration_cancelled(row.vm, row.id, row.source, row.epoch, self.reason)
         return Draft(
             puts=((attempt_key(row.id), row.data()),), deletes=(queued_key(row.id),), notes=(note,)
         )

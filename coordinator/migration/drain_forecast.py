@@ -11,9 +11,9 @@ from coordinator.groups import processors
 from coordinator.groups.placement import best_node
 from coordinator.migration.predictions import forecast_data
 from coordinator.networks import switches
-from coordinator.scene import Scene
-from coordinator.storage import needs, vm_files
+from coordinator.storage.vm import files, requirements
 from coordinator.store.rows import VmRow
+from coordinator.txn.state import Scene
 from protocol.messages import Figure, Forecast, WritesForecast
 from protocol.names import NodeName, VmName
 
@@ -36,10 +36,10 @@ class DrainForecast:
 
     def place(self, scene: Scene, vm: VmRow) -> NodeName | None:
         """Where it would go as things are; None if it stays."""
-        if refusal := needs.check_may_leave(scene, vm):
+        if refusal := requirements.check_may_leave(scene, vm):
             self.stays(vm.name, refusal.sentence)
             return None
-        avoid = vm_files.without_volumes(scene, vm.spec) | processors.without(scene, vm.spec)
+        avoid = files.without_volumes(scene, vm.spec) | processors.without(scene, vm.spec)
         avoid |= {self.node}
         group = scene.book.group(vm.name)
         target = best_node(scene, vm.spec.memory_bytes, avoid, None, group)

@@ -1,11 +1,11 @@
 """Carries on the drains: as many VMs at once as there are places, each tried a few times."""
 
-from coordinator.desk import Desk
 from coordinator.membership.pauses import EndDrain, next_to_move, still_on
 from coordinator.migration.admission import migration_target
 from coordinator.migration.attempts import Open
 from coordinator.requests import Declined
 from coordinator.store.rows import NodeRow
+from coordinator.txn.context import Desk
 from protocol.names import NodeName, Verify, VmName
 
 WITHOUT_PLACE = frozenset({"no-memory", "no-switch", "other-processor"})

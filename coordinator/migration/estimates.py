@@ -4,15 +4,14 @@ record of an attempt, or the forecast of a drain.
 
 from dataclasses import dataclass, field, replace
 
-from coordinator.desk import Desk
 from coordinator.events import RequestId
 from coordinator.groups import processors
 from coordinator.groups.placement import best_node
 from coordinator.membership.agents import Agent
 from coordinator.membership.pauses import still_on
-from coordinator.migration import admission, travels
+from coordinator.migration import admission, options
 from coordinator.migration.drain_forecast import DrainForecast
-from coordinator.migration.experience import rate_limit, way_ahead, written_before
+from coordinator.migration.history import rate_limit, way_ahead, written_before
 from coordinator.migration.predictions import (
     curve_data,
     forecast_data,
@@ -20,14 +19,15 @@ from coordinator.migration.predictions import (
     spread_data,
 )
 from coordinator.migration.savings import savings
-from coordinator.pen import Draft
 from coordinator.requests import Accepted, Declined, EstimateDrain, EstimateVm, Unknown
-from coordinator.scene import Scene
 from coordinator.store.prediction_row import Prediction
 from coordinator.store.rows import AttemptRow, VmRow, attempt_key
+from coordinator.txn.context import Desk
+from coordinator.txn.state import Scene
+from coordinator.txn.writer import Draft
 from protocol.messages import SampleWrites, WayAhead, Window, WritesForecast
+from protocol.migration_options import Travel
 from protocol.names import AttemptId, NodeName, VmName
-from protocol.travel import Travel
 
 PATIENCE_S = 10.0
 """So long a node may take beside the windows themselves."""
@@ -137,7 +137,7 @@ class Estimates:
             return
         vm = scene.book.vms[body.vm]
         target = body.target or placed(scene, vm)
-        travel = travels.limited(scene, travels.chosen(scene.book, body.travel), *_some(vm, target))
+        travel = options.limited(scene, options.chosen(scene.book, body.travel), *_some(vm, target))
         policies = (body.policy,) if body.policy else ()
         way, why = self._way(vm, target, travel), ForOperator(plan.request, target)
         longest_s = body.window_s or _first_pass_s(vm, way, travel)
@@ -146,13 +146,13 @@ class Estimates:
 
     def _begin_drain(self, request: RequestId, body: EstimateDrain) -> None:
         scene = self.desk.scene
-        forecast = self.drains[request] = DrainForecast(body.node, travels.places(scene.book))
+        forecast = self.drains[request] = DrainForecast(body.node, options.places(scene.book))
         for name in still_on(scene, body.node):
             vm = scene.book.vms[name]
             target = forecast.place(scene, vm)
             if target is None:
                 continue
-            travel = travels.limited(scene, travels.usual(scene.book), *_some(vm, target))
+            travel = options.limited(scene, options.usual(scene.book), *_some(vm, target))
             way, policies = self._way(vm, target, travel), (scene.config.policy,)
             if self._ask(ForDrain(request), vm, way, policies, travel, DRAIN_WINDOW_S):
                 limit = rate_limit(scene, vm.owner, target, travel)
@@ -268,7 +268,7 @@ def check_vm(scene: Scene, body: EstimateVm) -> Declined | None:
     vm = scene.book.vms.get(body.vm)
     if vm is None:
         return admission.unknown_vm(scene, body.vm)
-    travel = travels.chosen(scene.book, body.travel)
+    travel = options.chosen(scene.book, body.travel)
     off = admission.check_policy(body.policy) or admission.check_travel(travel)
     if off is not None:
         return off

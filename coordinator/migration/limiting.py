@@ -3,16 +3,16 @@
 from dataclasses import dataclass, replace
 from typing import Any
 
+from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.migration import admission
-from coordinator.pen import Draft
 from coordinator.requests import Declined
-from coordinator.scene import Scene
-from coordinator.shown import chronicle
 from coordinator.store.rows import node_key
+from coordinator.txn.state import Scene
+from coordinator.txn.writer import Draft
 from protocol.errors import Refused
+from protocol.migration_options import Travel
 from protocol.names import NodeName
-from protocol.travel import Travel
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,7 +30,7 @@ class SetLimit:
         if refusal := check_rate(self.rate_bytes_per_s):
             return refusal
         limited = replace(row, migration_rate_bytes_per_s=self.rate_bytes_per_s)
-        note = chronicle.node_limited(self.node, self.rate_bytes_per_s)
+        note = entries.node_limited(self.node, self.rate_bytes_per_s)
         return Draft(puts=((node_key(self.node), limited.data()),), notes=(note,))
 
     def answer(self, scene: Scene) -> dict[str, Any]:

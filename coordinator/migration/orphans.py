@@ -6,7 +6,7 @@ only that is safe. A target that runs on such a commit is judged by what it repo
 """
 
 from coordinator.membership.agents import Agent
-from coordinator.scene import Scene
+from coordinator.txn.state import Scene
 from protocol.messages import AttemptReport, Decided, StopVm
 from protocol.names import ClusterId, Decision, Epoch, Step
 

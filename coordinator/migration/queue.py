@@ -7,10 +7,10 @@ from dataclasses import replace
 from coordinator.migration import admission
 from coordinator.migration.records import unbegun
 from coordinator.requests import Declined
-from coordinator.scene import Scene
-from coordinator.store.book import Book
+from coordinator.store.cache import Book
 from coordinator.store.queue_rows import QueuedRow
 from coordinator.store.rows import AttemptRow, VmRow
+from coordinator.txn.state import Scene
 from protocol.names import NodeName, Priority, VmName
 
 Start = tuple[VmRow, NodeName]

@@ -3,11 +3,11 @@
 from collections.abc import Iterable
 from typing import Any
 
-from coordinator.migration import travels
+from coordinator.migration import options
 from coordinator.migration.predictions import explained_data, predicted_data
-from coordinator.scene import Scene
-from coordinator.store.plain import round_data, travel_data
 from coordinator.store.rows import AttemptRow
+from coordinator.store.serialization import round_data, travel_data
+from coordinator.txn.state import Scene
 from protocol.messages import Part, RoundRecord
 from protocol.names import PAGE_BYTES, AttemptId, Epoch, NodeName, Verify, VmName
 
@@ -68,7 +68,7 @@ def goodput_bytes_per_s(rounds: tuple[RoundRecord, ...]) -> float:
 def rate_bytes_per_s(row: AttemptRow) -> int:
     """The least limit that applies to it, also of the network that it goes over; 0: none does."""
     on_network = 0 if row.network is None else dict(row.rates).get(row.network, 0)
-    return travels.least(row.travel.rate_bytes_per_s, on_network)
+    return options.least(row.travel.rate_bytes_per_s, on_network)
 
 
 def record_of(row: AttemptRow) -> dict[str, Any]:

@@ -6,14 +6,14 @@ it is the rate that decides whether packing pays. What was never seen is as wide
 
 from collections.abc import Iterator, Sequence
 
-from coordinator.migration import travels
-from coordinator.migration.experience import LOOKED_AT, done, spread_of
+from coordinator.migration import options
+from coordinator.migration.history import LOOKED_AT, done, spread_of
 from coordinator.migration.records import rate_bytes_per_s
-from coordinator.scene import Scene
 from coordinator.store.rows import AttemptRow, VmRow
+from coordinator.txn.state import Scene
 from protocol.messages import RoundRecord, Savings, Spread
+from protocol.migration_options import Compress, Travel
 from protocol.names import PAGE_BYTES, NodeName
-from protocol.travel import Compress, Travel
 
 TELLING_PAGES = 256
 """A round of fewer pages that are not zero says nothing of the others."""
@@ -110,7 +110,7 @@ def _page_costs(rows: Sequence[AttemptRow]) -> list[float]:
 
 def _page_costs_of(row: AttemptRow) -> Iterator[float]:
     """What pages took that had next to nothing to travel, where no limit made them wait."""
-    limit = travels.least(rate_bytes_per_s(row))
+    limit = options.least(rate_bytes_per_s(row))
     for record in row.rounds:
         pages = _full(record)
         if pages < TELLING_PAGES or record.wire_bytes > pages * CHEAP_BYTES:

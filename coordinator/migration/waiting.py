@@ -3,15 +3,15 @@
 from collections import Counter
 from dataclasses import dataclass, replace
 
-from coordinator.desk import Desk
+from coordinator.eventlog import entries
 from coordinator.migration import admission, queue
 from coordinator.migration.attempts import begun, refused
-from coordinator.pen import Draft
 from coordinator.requests import Declined
-from coordinator.scene import Scene
-from coordinator.shown import chronicle
 from coordinator.store.queue_rows import queued_key
 from coordinator.store.rows import attempt_key
+from coordinator.txn.context import Desk
+from coordinator.txn.state import Scene
+from coordinator.txn.writer import Draft
 from protocol.names import AttemptId, NodeName
 
 
@@ -33,7 +33,7 @@ class Begin:
             if checked.code in queue.WAITS:
                 return None
             ended = refused(scene, new, checked)
-            note = chronicle.migration_refused(row.vm, row.id, checked.sentence)
+            note = entries.migration_refused(row.vm, row.id, checked.sentence)
             return Draft(
                 puts=((attempt_key(row.id), ended.data()),),
                 deletes=(queued_key(row.id),),

@@ -6,6 +6,7 @@ from itertools import combinations
 from typing import Any
 
 from coordinator.config import Network
+from coordinator.eventlog import networks as chronicle
 from coordinator.events import RequestId
 from coordinator.membership.views import next_number
 from coordinator.migration.limiting import check_rate
@@ -17,10 +18,7 @@ from coordinator.networks.networks import (
     networks_data,
     networks_of,
 )
-from coordinator.pen import Draft
 from coordinator.requests import Declined, SetMigrationNetworks, SetNetwork
-from coordinator.scene import Scene
-from coordinator.shown import chronicle_networks as chronicle
 from coordinator.store.network_rows import (
     METRIC_MAX,
     MIGRATION_NETWORKS,
@@ -31,8 +29,10 @@ from coordinator.store.network_rows import (
     network_key,
 )
 from coordinator.store.rows import CLUSTER, VIEW
+from coordinator.txn.state import Scene
+from coordinator.txn.writer import Draft
 from protocol.names import Member, NetworkName, NodeName, View
-from protocol.naming import unknown
+from protocol.suggestions import unknown
 
 NO_CLUSTER = Declined(409, "no-cluster", "There is no cluster yet: form one first.")
 

@@ -2,14 +2,14 @@
 
 from collections.abc import Iterator, Mapping
 
-from coordinator.desk import Desk, Tell
+from coordinator.eventlog import networks as chronicle
+from coordinator.eventlog.entries import Note
+from coordinator.networks.debounce import Change, Steady
 from coordinator.networks.interfaces import Condition, InterfaceState, NetworkState
 from coordinator.networks.network_plans import Readdress, readdressed
 from coordinator.networks.networks import conditions
-from coordinator.networks.steady import Change, Steady
-from coordinator.scene import Scene
-from coordinator.shown import chronicle_networks as chronicle
-from coordinator.shown.chronicle import Note
+from coordinator.txn.context import Desk, Tell
+from coordinator.txn.state import Scene
 from protocol.names import Incarnation, NetworkName, NodeName, Term
 
 NOTES_MAX = 50

@@ -7,8 +7,8 @@ from typing import Any
 from coordinator.config import Network
 from coordinator.membership.agents import Agent
 from coordinator.networks.interfaces import Condition, NetworkState, Reach, condition
-from coordinator.scene import Scene
 from coordinator.store.network_rows import MigrationNetworksRow, effective
+from coordinator.txn.state import Scene
 from protocol.names import Endpoint, Member, NetworkName, NodeName, NodeState
 
 Data = dict[str, Any]

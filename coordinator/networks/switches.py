@@ -1,7 +1,7 @@
 """Virtual switches: a VM is on one by its name, and goes only where one of that name is."""
 
 from coordinator.requests import Declined
-from coordinator.scene import Scene
+from coordinator.txn.state import Scene
 from protocol.names import NodeName, VmName, VmSpec
 
 

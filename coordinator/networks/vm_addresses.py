@@ -6,7 +6,7 @@ from ipaddress import IPv4Address, IPv4Network
 from coordinator.config import Network
 from coordinator.networks.networks import networks_of
 from coordinator.requests import Declined
-from coordinator.scene import Scene
+from coordinator.txn.state import Scene
 from protocol.names import VmSpec
 from protocol.workload import SERVICE_BYTES_MIN, format_size
 

@@ -10,15 +10,15 @@ from typing import Any
 
 import msgpack  # type: ignore[import-untyped]
 
-from coordinator.store.book import PREFIXES, Book
+from coordinator.store.cache import PREFIXES, Book
 from coordinator.store.disk_rows import disk_key, gone_disk_key
-from coordinator.store.gone_rows import deleted_key, evicted_key, gone_cluster_key
 from coordinator.store.group_rows import group_key
 from coordinator.store.import_row import IMPORT
 from coordinator.store.interface import check_key, pack
 from coordinator.store.network_rows import MIGRATION_NETWORKS, network_key
 from coordinator.store.queue_rows import queued_key
 from coordinator.store.rows import CLUSTER, COUNTER, VIEW, attempt_key, node_key, vm_key
+from coordinator.store.tombstones import deleted_key, evicted_key, gone_cluster_key
 from protocol.names import ClusterId, Term
 
 FORMAT = 1

@@ -4,7 +4,7 @@ import enum
 from dataclasses import dataclass
 from typing import Any
 
-from coordinator.store.plain import Data
+from coordinator.store.serialization import Data
 from protocol.disks import DiskId, DiskName, DiskRole
 from protocol.names import NO_VOLUME, Epoch, Incarnation, NodeName, VolumeName
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, fields
 from typing import Any
 
 from coordinator.groups.group_properties import GROUP, RESOURCE, Kind, Value
-from coordinator.store.plain import Data
+from coordinator.store.serialization import Data
 from protocol.names import Incarnation, NodeName, VmName
 
 Settings = tuple[tuple[str, Value], ...]

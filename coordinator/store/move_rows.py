@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import Any
 
-from coordinator.store.plain import Data, read_spec, spec_data
+from coordinator.store.serialization import Data, read_spec, spec_data
 from protocol.disks import DiskId
 from protocol.names import Decision, Epoch, Incarnation, Outcome, VmName, VmSpec, VolumeName
 

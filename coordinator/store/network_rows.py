@@ -5,7 +5,7 @@ from dataclasses import asdict, dataclass, replace
 from typing import Any
 
 from coordinator.config import Network
-from coordinator.store.plain import Data, known
+from coordinator.store.serialization import Data, known
 from protocol.names import NetworkName
 
 MIGRATION_NETWORKS = "migration-networks"

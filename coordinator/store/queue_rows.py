@@ -3,9 +3,9 @@
 from dataclasses import dataclass
 from typing import Any
 
-from coordinator.store.plain import Data, read_travel, travel_data
+from coordinator.store.serialization import Data, read_travel, travel_data
+from protocol.migration_options import Travel
 from protocol.names import AttemptId, NodeName, Priority, Verify, VmName
-from protocol.travel import Travel
 
 
 def queued_key(attempt: AttemptId) -> str:

@@ -4,7 +4,8 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 from coordinator.store.move_rows import StorageMove
-from coordinator.store.plain import (
+from coordinator.store.prediction_row import Prediction
+from coordinator.store.serialization import (
     Data,
     known,
     read_spec,
@@ -15,9 +16,9 @@ from coordinator.store.plain import (
     travel_data,
     view_data,
 )
-from coordinator.store.prediction_row import Prediction
 from coordinator.store.transfer_rows import Transfer
 from protocol.messages import RoundRecord
+from protocol.migration_options import AS_USUAL, Travel
 from protocol.names import (
     AttemptId,
     ClusterId,
@@ -36,7 +37,6 @@ from protocol.names import (
     VmName,
     VmSpec,
 )
-from protocol.travel import AS_USUAL, Travel
 
 CLUSTER = "cluster"
 VIEW = "view"

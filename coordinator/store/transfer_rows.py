@@ -3,7 +3,7 @@
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from coordinator.store.plain import Data, known
+from coordinator.store.serialization import Data, known
 from protocol.names import Incarnation, NodeName, Outcome
 
 

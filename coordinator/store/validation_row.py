@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import Any
 
-from coordinator.store.plain import Data
+from coordinator.store.serialization import Data
 from protocol.names import NodeName
 
 VALIDATIONS = "validation/"

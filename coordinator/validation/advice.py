@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from coordinator.membership import properties
 from coordinator.networks.networks import migration_networks_data
 from coordinator.networks.vm_addresses import network_of_clients
-from coordinator.scene import Scene
+from coordinator.txn.state import Scene
 
 
 def advised_against(scene: Scene) -> tuple[str, ...]:

@@ -9,7 +9,7 @@ from coordinator.validation.facts import Facts
 from coordinator.validation.listing import listed
 from coordinator.validation.words import Category, Finding
 from protocol.messages.validations import Topic
-from protocol.naming import unknown
+from protocol.suggestions import unknown
 
 
 class Stage(enum.IntEnum):

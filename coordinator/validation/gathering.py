@@ -5,15 +5,15 @@ from typing import Any
 from coordinator.groups.groups import groups_data
 from coordinator.networks.networks import networks_data, networks_of
 from coordinator.requests import Declined
-from coordinator.scene import Scene
-from coordinator.shown.picture_quorum import quorum_data
-from coordinator.shown.picture_storage import disks_data, volumes_data
-from coordinator.storage import disks
+from coordinator.status.quorum import quorum_data
+from coordinator.status.storage import disks_data, volumes_data
+from coordinator.storage.disks import queries
+from coordinator.txn.state import Scene
 from coordinator.validation.advice import advised_against
 from coordinator.validation.facts import Facts, NodeFacts
 from protocol.disks import DiskId
 from protocol.names import NodeName
-from protocol.naming import unknown
+from protocol.suggestions import unknown
 
 AWAY = "it is not connected to the coordinator."
 
@@ -54,7 +54,7 @@ def in_use(scene: Scene) -> dict[DiskId, str]:
     others = scene.neighbours.disks.items()
     return {
         **{disk: f"a disk of the cluster {cluster}" for disk, cluster in others},
-        **{row.id: f"{row.name} ({row.role.value})" for row in disks.ordered(scene)},
+        **{row.id: f"{row.name} ({row.role.value})" for row in queries.ordered(scene)},
     }
 
 

@@ -4,8 +4,8 @@ from collections.abc import Collection, Mapping
 from datetime import UTC, datetime
 from typing import Any
 
-from coordinator.scene import Scene
 from coordinator.store.interface import pack
+from coordinator.txn.state import Scene
 from coordinator.validation.catalogue import TESTS, ValidationTest
 from coordinator.validation.words import (
     SENTENCES,

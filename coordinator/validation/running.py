@@ -6,14 +6,14 @@ a row that says Running under an older term: nobody goes on with that.
 
 from dataclasses import dataclass, field
 
-from coordinator.desk import Desk
+from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.membership.agents import Agent
-from coordinator.pen import Draft, Plan
 from coordinator.requests import Accepted, CancelValidation, Declined, Request, ValidateNodes
-from coordinator.scene import Scene
-from coordinator.shown import chronicle
 from coordinator.store.validation_row import validation_key
+from coordinator.txn.context import Desk
+from coordinator.txn.state import Scene
+from coordinator.txn.writer import Draft, Plan
 from coordinator.validation import gathering, results
 from coordinator.validation.catalogue import TESTS, Stage, UnknownTest, ValidationTest, chosen
 from coordinator.validation.course import Answers, Course, Step, course, leaving
@@ -81,7 +81,7 @@ class Keep:
         row = scene.validating
         if row is None or row["validation"] != self.validation:
             return None
-        note = chronicle.nodes_validated(tuple(row["nodes"]), row["report"], row["result"])
+        note = entries.nodes_validated(tuple(row["nodes"]), row["report"], row["result"])
         return Draft(puts=((validation_key(self.validation), row),), notes=(note,))
 
 

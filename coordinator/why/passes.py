@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from coordinator.migration.experience import HELD_DOWN, TELLING_BYTES, UNTOLD
+from coordinator.migration.history import HELD_DOWN, TELLING_BYTES, UNTOLD
 from coordinator.migration.predictions import BUSY_CPU, NEAR
 from coordinator.why.causes import Record
 from protocol.messages import RoundRecord

@@ -5,7 +5,7 @@ import shutil
 import subprocess
 from contextlib import suppress
 
-from agent.io.stream import CONGESTION_CONTROL
+from agent.migration.stream.io.connection import CONGESTION_CONTROL
 from lab.errors import LabError
 
 SECONDS = 2
@@ -42,7 +42,7 @@ def received_bytes_per_s(told: str) -> float:
 
 def _serving(program: str) -> tuple["subprocess.Popen[str]", int]:
     """A server on a port that was free a moment ago: iperf3 cannot tell which one it was given."""
-    from lab.tgtd import free_ports
+    from lab.bench.tgtd import free_ports
 
     (port,) = free_ports(1)
     words = [program, "-s", "-1", "-p", str(port), "--forceflush"]

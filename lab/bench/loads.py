@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from lab.bench.qemu_words import QemuLoad
+from lab.bench.qemu.qmp import QemuLoad
 from protocol.names import PAGE_BYTES
 
 MIB = 1 << 20

@@ -5,17 +5,17 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Self
 
-from lab.bench.comparisons import Case
+from cli.errors import Declined, ShellError
 from lab.bench.flushing import flush_s
 from lab.bench.loads import Load
+from lab.bench.migration.comparisons import Case
 from lab.bench.probe import Probe
 from lab.cluster import Cluster, running, topology_of, until
+from lab.deploy.launch import Programs
 from lab.errors import LabError
 from lab.home import Home
-from lab.launching import Programs
 from protocol.names import PAGE_BYTES, Step
 from protocol.workload import format_size
-from shell.errors import Declined, ShellError
 
 NODES = ("node1", "node2")
 VM = "bench"

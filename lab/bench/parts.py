@@ -9,29 +9,25 @@ from typing import Any
 import rich.table
 import uvloop
 
-from lab.bench import (
-    Part,
+from lab.bench import Part
+from lab.bench.cluster import failover, one_wire, scale
+from lab.bench.cluster.failover import Failover
+from lab.bench.cluster.heartbeats import CONTROL, PRODUCT, Beats, beats_under, full_load
+from lab.bench.cluster.scale import Rest
+from lab.bench.migration import (
     codecs,
     curves,
     draining,
     emulated,
-    failover,
-    initiators,
     interference,
     migrations,
-    one_wire,
     page_path,
-    redirected,
-    scale,
-    storage,
 )
-from lab.bench.failover import Failover
-from lab.bench.heartbeats import CONTROL, PRODUCT, Beats, beats_under, full_load
-from lab.bench.holding import judged
-from lab.bench.migrations import Move, whole_migrations
-from lab.bench.page_path import in_words
+from lab.bench.migration.migrations import Move, whole_migrations
+from lab.bench.migration.page_path import in_words
+from lab.bench.migration.run_goals import judged
 from lab.bench.report import Section, as_rich, of_rich
-from lab.bench.scale import Rest
+from lab.bench.storage import guest_io, initiators, redirected
 from protocol.workload import format_size
 
 FAILOVER_ROUNDS_MAX = 3
@@ -87,7 +83,7 @@ def measured(
             return came("scale", rest.as_data(), rest_table(rest))
         case Part.STORAGE:
             stored = volumes(rounds, note)
-            return came("storage", stored.as_data(), storage.as_table(stored))
+            return came("storage", stored.as_data(), guest_io.as_table(stored))
         case Part.INITIATORS | Part.TARGETS | Part.REDIRECTED:
             return duelled(part, rounds, note)
         case Part.DRAIN | Part.INTERFERENCE:
@@ -208,7 +204,7 @@ def failover_table(found: list[Failover]) -> rich.table.Table:
     delay_ms, threshold = failover.TIMING.delay_s * 1000, failover.TIMING.threshold
     table = rich.table.Table(
         title=f"From a node's death on, in seconds: delay {delay_ms:g} ms, threshold {threshold}",
-        caption="median (min - max); a limit is the sum of docs/protocol.md for the case",
+        caption="median (min - max); a limit is the sum of docs/concepts/protocol.md for the case",
     )
     table.add_column("who dies")
     for heading in ("VMs", "taken for dead", "view holds", "limit", "first VM runs"):
@@ -234,6 +230,6 @@ def rest_table(rest: Rest) -> rich.table.Table:
     return table
 
 
-def volumes(rounds: int, note: Callable[[str], None]) -> storage.Storage:
+def volumes(rounds: int, note: Callable[[str], None]) -> guest_io.Storage:
     with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
-        return uvloop.run(storage.storage(rounds, Path(folder), note))
+        return uvloop.run(guest_io.storage(rounds, Path(folder), note))

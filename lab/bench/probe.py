@@ -12,10 +12,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Self
 
-from agent.io.control import ControlBlock, WorkerState
-from lab.evidence import boottime, cpu_s
+from agent.vm.io.control_block import ControlBlock, WorkerState
 from lab.home import LabRecord
-from lab.procfs import Process
+from lab.process.procfs import Process
+from lab.recording.worker_probe import boottime, cpu_s
 
 BUSY_EVERY_S, IDLE_EVERY_S = 0.001, 0.005
 MEMORY_EVERY, MEMORY_LATER_EVERY = 5, 20

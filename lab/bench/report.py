@@ -10,11 +10,11 @@ from datetime import UTC, datetime
 import rich.table
 
 from lab.bench import plots
-from lab.bench.comparing import Compared, Found
 from lab.bench.figures import Spread
+from lab.bench.migration.comparing import Compared, Found
 from lab.bench.moving import Measured
-from lab.procfs import machine_memory_bytes
-from protocol.io.haste import may_hasten
+from lab.process.procfs import machine_memory_bytes
+from protocol.io.realtime import may_hasten
 
 STYLE = """
 body { font: 15px/1.45 system-ui, sans-serif; max-width: 62rem; margin: 2rem auto; color: #222; }

@@ -13,13 +13,14 @@ import rich.table
 import typer
 import uvloop
 
-from lab.bench import Part, comparing, marking
-from lab.bench.comparisons import BY_NAME, COMPARISONS, MARKED
-from lab.bench.holding import NAMES
-from lab.bench.page_path import PIECE_BYTES
+from lab.bench import Part
+from lab.bench.migration import comparing, marking
+from lab.bench.migration.comparisons import BY_NAME, COMPARISONS, MARKED
+from lab.bench.migration.page_path import PIECE_BYTES
+from lab.bench.migration.run_goals import NAMES
 from lab.bench.parts import Came, Note, measured
 from lab.bench.report import Machine, as_rich, brief, page, section_of
-from lab.interrupts import ending_as_by_ctrl_c
+from lab.process.interrupts import ending_as_by_ctrl_c
 from protocol.workload import parse_size
 
 TITLE = "What hvlab bench measured"
@@ -108,7 +109,7 @@ def run(
     only: str = "",
 ) -> None:
     """Pages and migrations are held against a bare send/recv loop and against QEMU, heartbeats
-    against a control, failovers against the sum of their parts in docs/protocol.md, our iSCSI
+    against a control, failovers against the sum of their parts in docs/concepts/protocol.md, our iSCSI
     target and initiator against others, redirected I/O against direct, a large cluster at rest
     against what it may cost.
     """

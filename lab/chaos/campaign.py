@@ -11,6 +11,8 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from cli.errors import BadWords
+from cli.io.runner import run
 from lab.chaos import labs, simulated
 from lab.chaos.labs import Ground, Note
 from lab.chaos.life import Life
@@ -18,13 +20,11 @@ from lab.chaos.replay import Replay
 from lab.chaos.schedule import Schedule, at_times, read_schedule
 from lab.chaos.shrinking import smallest
 from lab.scenarios.conditions import Reached
-from lab.scenarios.live_lab import DELAY_S, THRESHOLD
+from lab.scenarios.live.lab import DELAY_S, THRESHOLD
 from lab.scenarios.playing import file_of, read
 from lab.scenarios.triggers import Trigger
 from lab.simulation.cluster import Setting
-from lab.simulation.showing import played
-from shell.errors import BadWords
-from shell.io.desk import run
+from lab.simulation.runners.display import played
 
 MINUTE_S = 60.0
 SIMULATED_TRIES, REAL_TRIES = 500, 10

@@ -10,9 +10,9 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
+from cli.io.runner import run
 from lab.home import Home
-from lab.keeping import clear
-from shell.io.desk import run
+from lab.process.reaper import clear
 
 
 @contextlib.contextmanager

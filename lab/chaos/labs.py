@@ -15,14 +15,14 @@ from lab.chaos.schedule import Schedule, new_schedule
 from lab.checker.copies import runs_of
 from lab.checker.judge import judged
 from lab.checker.record import Event, Record, as_text
-from lab.clocks import CLOCK_RATES
 from lab.cluster import Cluster, running
-from lab.forming import keep_logs
+from lab.deploy.form_cluster import keep_logs
+from lab.fabric.layout import Fabric
+from lab.faults.clock_control import CLOCK_RATES
 from lab.home import Home
-from lab.layout import Fabric
 from lab.recording.live import Recorder
 from lab.scenarios.history import History, Span, history_since
-from lab.scenarios.live_lab import DELAY_S, THRESHOLD, topology_for
+from lab.scenarios.live.lab import DELAY_S, THRESHOLD, topology_for
 from lab.scenarios.standing import Standing
 from protocol.names import QuorumMode
 

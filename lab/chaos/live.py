@@ -7,8 +7,8 @@ import time
 from collections.abc import Callable, Iterable
 from typing import Protocol
 
+from cli.errors import Inconclusive, ShellError
 from coordinator.requests import Request
-from lab import evidence
 from lab.chaos.life import NOT_WELL
 from lab.chaos.live_looks import ASK_S, complaints, looked
 from lab.chaos.schedule import line_of, timed
@@ -18,14 +18,14 @@ from lab.checker.record import Line
 from lab.checker.watching import Watching
 from lab.cluster import Cluster
 from lab.errors import LabError
+from lab.recording import worker_probe
 from lab.scenarios.history import Deed
-from lab.scenarios.live_faults import LiveFaults
-from lab.scenarios.live_lab import CALM, DISK_BYTES, LEDGER
-from lab.scenarios.live_orders import put
+from lab.scenarios.live.faults import LiveFaults
+from lab.scenarios.live.lab import CALM, DISK_BYTES, LEDGER
+from lab.scenarios.live.operations import put
 from lab.scenarios.orders import Stage, order_of
 from lab.scenarios.script import Script
 from protocol.names import AttemptId
-from shell.errors import Inconclusive, ShellError
 
 LOOK_EVERY_S = 0.1
 WELL_WITHIN_S = 60.0
@@ -90,7 +90,7 @@ class LiveChaos:
 
         self._well_s: float | None = None
         self._faults = LiveFaults(cluster, ASK_S)
-        self._began_s, self.began_wall_s = evidence.boottime(), time.time()
+        self._began_s, self.began_wall_s = worker_probe.boottime(), time.time()
         self._seen = Seen()
         self._asking: set[asyncio.Task[None]] = set()
         guest = LEDGER if script.volumes else CALM
@@ -99,7 +99,7 @@ class LiveChaos:
 
     @property
     def now_s(self) -> float:
-        return evidence.boottime() - self._began_s
+        return worker_probe.boottime() - self._began_s
 
     async def play(self) -> None:
         try:

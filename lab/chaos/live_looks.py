@@ -5,10 +5,10 @@ from collections.abc import AsyncIterator
 from dataclasses import replace
 from typing import Any
 
-from lab import evidence
+from cli.errors import ShellError
 from lab.chaos.seen import Move, Seen
 from lab.cluster import Cluster
-from shell.errors import ShellError
+from lab.recording import worker_probe
 
 ASK_S = 1.0
 """So long an answer is waited for: whoever is asked may be frozen."""
@@ -73,7 +73,7 @@ async def _complaints(cluster: Cluster) -> AsyncIterator[str]:
             if (row["state"], way["access"]) != ("direct", "direct"):
                 yield f"{row['name']} is {row['state']}, and {way['access']} on {way['node']}"
     where: dict[str, list[str]] = {}
-    for vm, copies in evidence.all_workers(cluster.lab).items():
+    for vm, copies in worker_probe.all_workers(cluster.lab).items():
         where[vm] = []
         for one in copies:
             with one:

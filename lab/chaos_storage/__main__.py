@@ -23,21 +23,21 @@ import typer
 import uvloop
 
 from agent.guests.ledger_log import WINDOW
-from agent.volumes.extents import BLOCK_BYTES
-from agent.volumes.layout import HEAD_BLOCKS
-from lab import deeds, san_admin
+from agent.storage.csvfs.extents import BLOCK_BYTES
+from agent.storage.csvfs.layout import HEAD_BLOCKS
+from cli.errors import DONE, FAILED, INCONCLUSIVE, ShellError
 from lab.chaos_storage.disks import LUN_BLOCK_BYTES, entries_on
 from lab.chaos_storage.evidence import EntryFound, Findings, Owned, Verdict, judged
 from lab.chaos_storage.watch import Watch
 from lab.cluster import Cluster, running, until
+from lab.deploy.supervisor import kill_node, kill_san, restart_node, restart_san
 from lab.errors import LabError
+from lab.faults import process_ops, san_admin
 from lab.home import Home, read_record
-from lab.processes import kill_node, kill_san, restart_node, restart_san
 from lab.topology.topology import Topology, parse_topology
 from protocol.disks import key_of_life
 from protocol.names import ClusterId, Incarnation
 from san.io.evidence import read_evidence
-from shell.errors import DONE, FAILED, INCONCLUSIVE, ShellError
 
 NODES = ("node1", "node2", "node3")
 VOLUMES = 2
@@ -172,9 +172,9 @@ class Chaos:
     async def freeze_owner(self) -> None:
         """For longer than its lease: it wakes as one who was deposed."""
         node = await self._owner()
-        await deeds.freeze(self.cluster.lab, node, False)
+        await process_ops.freeze(self.cluster.lab, node, False)
         await asyncio.sleep(self.random.uniform(0.5, 6.0))
-        await deeds.thaw(self.cluster.lab, node, False)
+        await process_ops.thaw(self.cluster.lab, node, False)
 
     async def move_volume(self) -> None:
         volume = f"Volume{self.random.randint(1, VOLUMES)}"
@@ -206,9 +206,9 @@ class Chaos:
         self.cluster.lab = await restart_san(self.cluster.lab)
 
     async def pause_san(self) -> None:
-        await deeds.freeze(self.cluster.lab, "san", False)
+        await process_ops.freeze(self.cluster.lab, "san", False)
         await asyncio.sleep(self.random.uniform(0.2, 2.0))
-        await deeds.thaw(self.cluster.lab, "san", False)
+        await process_ops.thaw(self.cluster.lab, "san", False)
 
     # ---- the end
 

@@ -6,7 +6,7 @@ from pathlib import Path
 import numpy as np
 import xxhash
 
-from agent.guests.sealed import ENTRY, unsealed
+from agent.guests.checksummed_blocks import ENTRY, unsealed
 from lab.chaos_storage.evidence import EntryFound
 
 LUN_BLOCK_BYTES = 512

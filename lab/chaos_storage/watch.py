@@ -5,10 +5,10 @@ import contextlib
 import time
 from dataclasses import dataclass, field
 
+from cli.errors import ShellError
 from lab.cluster import Cluster
-from lab.evidence import Witness, all_workers
-from lab.procfs import stat
-from shell.errors import ShellError
+from lab.process.procfs import stat
+from lab.recording.worker_probe import Witness, all_workers
 
 LOOK_EVERY_S = 0.1
 

@@ -4,10 +4,10 @@ from dataclasses import dataclass
 from ipaddress import ip_address, ip_network
 from typing import Any
 
+from cli.io.client import Client as Api
+from cli.paths import path
 from lab.errors import LabError
 from lab.home import LabRecord
-from shell.io.client import Client as Api
-from shell.paths import path
 
 Data = dict[str, Any]
 

@@ -3,8 +3,8 @@
 import re
 from dataclasses import dataclass
 
-from agent.connections import ECHO_PORT, WEB_PORT
 from agent.guests.requests import Heard
+from agent.network.tcp_state import ECHO_PORT, WEB_PORT
 
 ANSWER_BYTES_MAX = 4096
 

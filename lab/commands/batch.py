@@ -11,12 +11,12 @@ from typing import Any
 
 import typer
 
+from cli.errors import DONE, BadWords, ShellError
+from cli.io.runner import Program, invoke
+from cli.session import Json, examples
 from lab.commands.labs import KeepingDesk, print_data
 from lab.errors import LabError
-from lab.nursery import nursery
-from shell.errors import DONE, BadWords, ShellError
-from shell.io.desk import Program, invoke
-from shell.session import Json, examples
+from lab.process.fork_server import nursery
 
 KNOWN = (ShellError, LabError)
 

@@ -5,7 +5,7 @@ from typing import Annotated
 
 import typer
 
-from shell.session import Json, examples
+from cli.session import Json, examples
 
 
 def bench(

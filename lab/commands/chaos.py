@@ -9,15 +9,15 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from cli.errors import DONE, BadWords
+from cli.io.runner import run
+from cli.session import Json, examples
 from lab.commands.labs import ending_in_order, home, noting, print_data
-from shell.errors import DONE, BadWords
-from shell.io.desk import run
-from shell.session import Json, examples
 
 if TYPE_CHECKING:
     from lab.chaos.labs import Ground
     from lab.chaos.life import Life
-    from lab.layout import Fabric
+    from lab.fabric.layout import Fabric
 
 SEEDS = 1_000_000
 """What seeds are drawn from, if none is given."""
@@ -106,7 +106,7 @@ def simulated(seed: int, minutes: float, processes: int | None, as_json: bool) -
     from rich.console import Console
 
     from lab.chaos import campaign
-    from lab.simulation.showing import shown
+    from lab.simulation.runners.display import shown
 
     at_once = processes or len(os.sched_getaffinity(0))
     count, lives = campaign.in_simulated_time(seed, minutes, at_once)
@@ -119,7 +119,7 @@ def grounded(made_by: "Fabric", note: Callable[[str], None]) -> "Iterator[Ground
     """Where labs end with this process, even if it is killed."""
     from lab.chaos.guard import guarded
     from lab.chaos.labs import Ground
-    from lab.keeping import keeping
+    from lab.process.reaper import keeping
 
     where = home()
     with guarded(where), keeping(where) as keeper:

@@ -8,14 +8,14 @@ from typing import TYPE_CHECKING, Annotated, Any, NoReturn
 
 import typer
 
+from cli.errors import DONE, FAILED
+from cli.io.client import Client as Api
+from cli.io.runner import run
+from cli.session import Json, examples
 from lab.clients.reaching import Reach, reach
 from lab.commands.labs import LabName, find_api, go_to_lab, noting, print_data
 from lab.errors import LabError
 from lab.home import LabRecord
-from shell.errors import DONE, FAILED
-from shell.io.client import Client as Api
-from shell.io.desk import run
-from shell.session import Json, examples
 
 if TYPE_CHECKING:
     from lab.clients.clients import Asker

@@ -4,7 +4,7 @@ from typing import Annotated
 
 import typer
 
-from shell.session import Json, examples
+from cli.session import Json, examples
 
 
 def demo(

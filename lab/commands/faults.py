@@ -4,11 +4,11 @@ from typing import Annotated, Any
 
 import typer
 
+from cli.io.runner import run
+from cli.session import Json, examples
 from lab.commands.labs import LabName, go_to_lab, print_data
 from lab.home import LabRecord
-from lab.procfs import Process
-from shell.io.desk import run
-from shell.session import Json, examples
+from lab.process.procfs import Process
 
 Target = Annotated[str, typer.Argument(metavar="NODE|coordinator|san", help="Whom it shall hit.")]
 San = Annotated[str, typer.Argument(metavar="san", help="The san: what is cut are paths to it.")]
@@ -53,7 +53,7 @@ WIRE_WORDS = {"cut": "Cut", "lose": "Lossy", "slow": "Slow", "heal": "Healed"}
 def do(word: str, target: str, name: str | None, as_json: bool, agent_only: bool = False) -> None:
     record = go_to_lab(name)
     from lab.containers.deeds import deeds_on  # loads all that starts labs, which others need not
-    from lab.deeds import named
+    from lab.faults.process_ops import named
 
     async def hit() -> tuple[str, tuple[Process, ...]]:
         one = await named(record, target)
@@ -267,7 +267,7 @@ def _slower(rate: str | None, delay: str | None) -> tuple[int, float]:
 
 
 def slow_san(delay_s: float, name: str | None, as_json: bool) -> None:
-    from lab import san_admin  # loads asyncio, which others need not
+    from lab.faults import san_admin  # loads asyncio, which others need not
 
     record = _with_san("san", name)
     run(san_admin.slow(record, delay_s))
@@ -286,7 +286,7 @@ def paths(
     name: str | None,
     as_json: bool,
 ) -> None:
-    from lab import san_admin
+    from lab.faults import san_admin
 
     record = _with_san(target, name)
     whose = san_admin.sources(record, node, network)

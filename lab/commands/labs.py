@@ -19,13 +19,13 @@ from typing import TYPE_CHECKING, Annotated, Any
 import rich.console
 import typer
 
+from cli.io.runner import LiveDesk, run
+from cli.session import Json, examples
 from lab.errors import LabError
 from lab.home import Home, LabRecord
-from shell.io.desk import LiveDesk, run
-from shell.session import Json, examples
 
 if TYPE_CHECKING:
-    from lab.keeping import Keeper
+    from lab.process.reaper import Keeper
 
 LabName = Annotated[
     str | None,
@@ -60,7 +60,7 @@ def find_api(name: str | None) -> str:
         raise LabError(f"lab {record.name!r} is still being started: wait a moment")
     if len(record.coordinators) <= 1:
         return record.api
-    from lab.leaders import any_api  # only such a lab needs to ask
+    from lab.deploy.leaders import any_api  # only such a lab needs to ask
 
     return str(run(any_api(record)))
 
@@ -76,7 +76,7 @@ class KeepingDesk(LiveDesk):
     def keep(self, lab: str) -> None:
         """To be called before that lab is started."""
         if self._keeper is None:
-            from lab.keeping import keeping
+            from lab.process.reaper import keeping
 
             self._keeper = self._process.enter_context(keeping(home()))
         self._keeper.keep(lab)
@@ -134,7 +134,7 @@ def up(
     as_json: Json = False,
 ) -> None:
     """Start a lab: its programs, its cluster, its VMs."""
-    from lab.nursery import nursery
+    from lab.process.fork_server import nursery
     from lab.topology.topology import find_topology
 
     wanted = find_topology(topology)
@@ -155,7 +155,7 @@ def up(
         desk.keep(wanted.name)
     # It gets ready while the rest is imported; a namespace is entered by who is started alone.
     with nursery() if made_by == "loopback" else contextlib.nullcontext():
-        from lab.forming import bring_up
+        from lab.deploy.form_cluster import bring_up
 
         record: LabRecord = run(ending_in_order(bring_up(wanted, home(), made_by, note)))
     if as_json:
@@ -176,7 +176,7 @@ def down(
     """End a lab: every process of it, and its folder."""
     if everything and name is not None:
         raise typer.BadParameter("--all and --name exclude each other: say one of them")
-    from lab.processes import stop_lab
+    from lab.deploy.supervisor import stop_lab
 
     records = home().labs() if everything else (go_to_lab(name),)
     note = noting(as_json)
@@ -213,7 +213,7 @@ def is_elsewhere(record: LabRecord) -> bool:
 
 def left_behind() -> list[str]:
     """Remove what starts that were cut short have left of networks; a line for each."""
-    from lab.fabrics import FABRICS
+    from lab.fabric.registry import FABRICS
 
     return [line for fabric in FABRICS.values() for line in fabric().clear(home())]
 

@@ -5,11 +5,11 @@ from typing import TYPE_CHECKING, Annotated
 import rich.console
 import typer
 
+from cli.commands.networks import network as group
+from cli.errors import DONE, FAILED, INCONCLUSIVE
+from cli.render.tables import table
+from cli.session import Json, examples
 from lab.commands.labs import LabName, go_to_lab, noting, print_data
-from shell.commands.networks import network as group
-from shell.errors import DONE, FAILED, INCONCLUSIVE
-from shell.session import Json, examples
-from shell.tables import table
 
 if TYPE_CHECKING:
     from lab.wires.probe import Row

@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from cli.errors import DONE, FAILED, INCONCLUSIVE, BadWords
+from cli.io.client import Client
+from cli.io.runner import run
+from cli.session import Json, examples
 from lab.commands.labs import LabName, find_api, go_to_lab, noting, print_data
 from lab.home import LabRecord
-from shell.errors import DONE, FAILED, INCONCLUSIVE, BadWords
-from shell.io.client import Client
-from shell.io.desk import run
-from shell.session import Json, examples
 
 if TYPE_CHECKING:
     from lab.checker.record import Line

@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from cli.errors import DONE, BadWords
+from cli.io.runner import run
+from cli.session import Json, examples
 from lab.commands.labs import ending_in_order, home, noting, print_data
-from shell.errors import DONE, BadWords
-from shell.io.desk import run
-from shell.session import Json, examples
 
 if TYPE_CHECKING:
     from lab.scenarios.played import Played
@@ -92,8 +92,8 @@ def each_played(
     scripts: Sequence[Path], fabric: str, seed: int | None, as_json: bool, watched: "Watched"
 ) -> "Generator[Played, None, None]":
     """One after the other, as soon as each is over; every mistake is found before the first."""
-    from lab.keeping import keeping
-    from lab.layout import COMPOSE
+    from lab.fabric.layout import COMPOSE
+    from lab.process.reaper import keeping
     from lab.scenarios import playing  # with the simulation and all that starts labs
 
     made_by, note = playing.fabric_of(fabric), noting(as_json)

@@ -9,10 +9,10 @@ from typing import Annotated
 import rich.console
 import typer
 
+from cli.errors import DONE, FAILED
+from cli.session import Json, examples
 from lab.commands.labs import print_data
 from lab.commands.scenarios import check_folders
-from shell.errors import DONE, FAILED
-from shell.session import Json, examples
 
 SEEDS = 1000
 
@@ -73,8 +73,8 @@ def _seeds(
 ) -> bool:
     """One seed with all that can be told of it, or many."""
     from lab.recording.simulated import recorded
-    from lab.simulation import rare_seeds, storage_seeds
-    from lab.simulation import seeds as plain
+    from lab.simulation.runners import rare_seeds, storage_seeds
+    from lab.simulation.runners import seeds as plain
 
     played = {"storage": storage_seeds, "rare": rare_seeds}.get(kind, plain)
     if seed is not None and seeds is None:
@@ -86,7 +86,7 @@ def _seeds(
 
 def _tables(console: rich.console.Console) -> bool:
     from lab.matrix.running import is_well, play_matrix
-    from lab.simulation.tables import play_shapes
+    from lab.simulation.runners.tables import play_shapes
 
     return all([play_shapes(2, console), is_well(play_matrix(console=console))])
 

@@ -5,11 +5,11 @@ from typing import Annotated, Any
 
 import typer
 
+from cli.commands.cluster import cluster
+from cli.session import Json, examples
 from lab.commands.labs import LabName, home, print_data
 from lab.errors import LabError
 from protocol.errors import ClusterError
-from shell.commands.cluster import cluster
-from shell.session import Json, examples
 
 File = Annotated[Path, typer.Argument(help="The backup.")]
 
@@ -36,7 +36,7 @@ def told(word: str, found: Any, file: Path, as_json: bool) -> None:
 
 def backup(file: File, name: LabName = None, as_json: Json = False) -> None:
     """Copy the cluster's store to a new file; the coordinator may run meanwhile."""
-    from coordinator.io import backup as stores  # other commands need not load it
+    from coordinator.store.io import sqlite_backup as stores  # other commands need not load it
 
     try:
         found = stores.backup(state_dir(name), file)
@@ -54,7 +54,7 @@ def restore(
     as_json: Json = False,
 ) -> None:
     """Put a backup in place of the store; kill the coordinator before, and restart it after."""
-    from coordinator.io import backup as stores
+    from coordinator.store.io import sqlite_backup as stores
 
     try:
         found = stores.restore(state_dir(name), file, force=force)

@@ -7,12 +7,12 @@ from typing import Annotated
 import rich.table
 import typer
 
+from cli.errors import BadWords
+from cli.io.runner import run
+from cli.session import Json, examples
 from lab.commands.faults import fault
 from lab.commands.labs import LabName, find_api, go_to_lab, noting, print_data
 from lab.home import LabRecord
-from shell.errors import BadWords
-from shell.io.desk import run
-from shell.session import Json, examples
 
 USUAL = "5s"
 
@@ -99,10 +99,10 @@ async def _strike(
     """What proves it, by victim."""
     from contextlib import AsyncExitStack
 
+    from cli.io.client import Client
     from lab.faults.interface import struck
     from lab.faults.roles import victims
     from lab.faults.table import made
-    from shell.io.client import Client
 
     note = noting(as_json)
     api = Client(url)
@@ -128,7 +128,7 @@ def clock(
     """Let the clock of a node run fast or slow from now on; it never jumps. Its topology must give
     it a clock of its own.
     """
-    from lab.clocks import turn
+    from lab.faults.clock_control import turn
 
     record = go_to_lab(name)
     before = turn(record, node, rate)

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from cli.io.runner import LiveDesk, run
+from cli.session import ApiUrl, Call, Json, examples
 from lab.commands.labs import find_api, noting, print_data
 from protocol.processors import PROCESSORS
-from shell.io.desk import LiveDesk, run
-from shell.session import ApiUrl, Call, Json, examples
 
 if TYPE_CHECKING:
     from lab.topology.topology import Topology

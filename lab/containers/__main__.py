@@ -13,17 +13,17 @@ from typing import Annotated
 
 import typer
 
+from cli.errors import Interrupted, ShellError
+from cli.io import runner
 from lab.containers import engine, image
 from lab.containers.docker import PROJECT, ROOT, compose, parts, remove, runs_here, topology_path
 from lab.containers.engine import Engine
 from lab.containers.forming import form_at
 from lab.containers.play import play
 from lab.errors import LabError
-from lab.interrupts import ENDING_SIGNALS, uninterrupted
-from lab.layout import COMPOSE, USUAL_PORTS
+from lab.fabric.layout import COMPOSE, USUAL_PORTS
+from lab.process.interrupts import ENDING_SIGNALS, uninterrupted
 from lab.topology.topology import load_topology
-from shell.errors import Interrupted, ShellError
-from shell.io import desk
 
 CONTAINERS = "lab.containers"
 SCENARIOS = (
@@ -71,14 +71,14 @@ def up(profiles: Profiles = None) -> None:
     note("starting the containers")
     compose(wanted, "up", "--detach")
     lab = next((name for name in wanted if topology_path(name).exists()), "")
-    desk.run(form_at(api(), load_topology(topology_path(lab)), note))
+    runner.run(form_at(api(), load_topology(topology_path(lab)), note))
     note(f"the cluster stands. For hvlab in this shell: export HVLAB_API={api()}")
 
 
 @app.command()
 def demo() -> None:
     """Move a VM, take a network away, kill a node, in the lab that runs."""
-    desk.run(play(api(), note))
+    runner.run(play(api(), note))
 
 
 @app.command()
@@ -146,4 +146,4 @@ if __name__ == "__main__":
     for number in ENDING_SIGNALS:
         if signal.getsignal(number) is not signal.SIG_IGN:  # whoever started this clears away
             signal.signal(number, _interrupt)
-    desk.main(lambda _word: app, desk.LiveDesk(), (ShellError, LabError))
+    runner.main(lambda _word: app, runner.LiveDesk(), (ShellError, LabError))

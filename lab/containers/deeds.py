@@ -8,14 +8,14 @@ from collections.abc import Mapping
 from functools import partial
 from typing import TypeVar
 
-from lab import deeds
 from lab.containers.docker import said
 from lab.containers.faults import cut_again
 from lab.containers.launching import container, programs, to_engine
-from lab.deeds import Deed, program
+from lab.fabric.layout import COMPOSE
+from lab.faults import process_ops
+from lab.faults.process_ops import Deed, program
 from lab.home import LabRecord, NodeRecord, ProgramRecord, update_record
-from lab.layout import COMPOSE
-from lab.procfs import Process, stat
+from lab.process.procfs import Process, stat
 
 READY_WITHIN_S = 30.0
 
@@ -29,7 +29,7 @@ async def kill(record: LabRecord, target: str, agent_only: bool) -> tuple[Proces
 
 async def freeze(record: LabRecord, target: str, agent_only: bool) -> tuple[Process, ...]:
     if agent_only and isinstance(program(record, target), NodeRecord):
-        return await deeds.freeze(record, target, agent_only)
+        return await process_ops.freeze(record, target, agent_only)
     return await _tell(record, "pause", target)
 
 
@@ -37,7 +37,7 @@ async def thaw(record: LabRecord, target: str, agent_only: bool) -> tuple[Proces
     hit = program(record, target).process
     now = stat(hit.pid)
     if now is not None and now.state in "Tt":
-        return await deeds.thaw(record, target, agent_only)
+        return await process_ops.thaw(record, target, agent_only)
     return await _tell(record, "unpause", target)
 
 
@@ -75,4 +75,4 @@ DEEDS: Mapping[str, Deed] = {"kill": kill, "pause": freeze, "resume": thaw, "res
 
 def deeds_on(record: LabRecord) -> Mapping[str, Deed]:
     """As the lab is made: of containers, or of processes."""
-    return DEEDS if record.fabric == COMPOSE else deeds.DEEDS
+    return DEEDS if record.fabric == COMPOSE else process_ops.DEEDS

@@ -11,14 +11,14 @@ from typing import Any
 
 import yaml
 
-from lab import san_launching
-from lab.clocks import clock_path
 from lab.containers import stores, wires
 from lab.containers.addressing import STATE, gateway, lay_out, own_subnets, refusal
+from lab.deploy import san as san_launching
+from lab.deploy.launch import Programs
 from lab.errors import LabError
+from lab.fabric.layout import Layout
+from lab.faults.clock_control import clock_path
 from lab.home import witness_path
-from lab.launching import Programs
-from lab.layout import Layout
 from lab.netns.naming import OPERATORS
 from lab.topology.san import SAN, witness_lun
 from lab.topology.topology import Topology

@@ -20,8 +20,8 @@ from lab.containers.docker import runs_here, said, works
 from lab.containers.fabric import check_rights
 from lab.errors import LabError
 from lab.home import locked
-from lab.interrupts import ending_as_by_ctrl_c, uninterrupted
 from lab.netns.entering import enter, inside
+from lab.process.interrupts import ending_as_by_ctrl_c, uninterrupted
 
 PACKAGES = ("docker.io", "docker-compose")
 FOLDERS, LOCK, PID = "hvlab-engine-", "lock", "pid"

@@ -10,8 +10,8 @@ from lab.containers.addressing import lay_out, own_subnets, refusal
 from lab.containers.docker import check_engine, labelled, remove, said
 from lab.containers.document import LAB
 from lab.errors import LabError, TopologyError
+from lab.fabric.layout import COMPOSE, Layout
 from lab.home import Home
-from lab.layout import COMPOSE, Layout
 from lab.netns.entering import missing_rights
 from lab.topology.topology import Topology
 

@@ -7,15 +7,15 @@ import contextlib
 from collections.abc import Iterable, Iterator
 from functools import partial
 
+from cli.errors import Inconclusive
 from lab.containers.docker import said
 from lab.containers.launching import container, project, to_engine
+from lab.fabric.layout import USUAL_PORTS
 from lab.home import LabRecord
-from lab.layout import USUAL_PORTS
 from lab.netns import records
 from lab.netns.cuts import Cut, rules
 from lab.netns.entering import apart, inside
-from lab.procfs import runs
-from shell.errors import Inconclusive
+from lab.process.procfs import runs
 
 NOWHERE = "hvlab-nowhere"
 """Stands for the port of a container that has none now: no interface is called so."""

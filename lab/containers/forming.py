@@ -2,11 +2,11 @@
 
 from collections.abc import Callable
 
+from cli.io.client import Client
 from lab.containers.addressing import STATE
-from lab.forming import furnish
-from lab.san_launching import lun_ids
+from lab.deploy.form_cluster import furnish
+from lab.deploy.san import lun_ids
 from lab.topology.topology import Topology
-from shell.io.client import Client
 
 
 async def form_at(url: str, topology: Topology, note: Callable[[str], None]) -> bool:

@@ -6,11 +6,15 @@ from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
 from typing import Any, TypeVar
 
-from lab.clocks import make_clock
+from cli.errors import ShellError
+from cli.io.client import Client
 from lab.containers import stores
 from lab.containers.docker import compose_files, labelled, remove, said
 from lab.containers.document import LAB, document_at, text
+from lab.deploy.san import lun_ids, portals_wanted, target_name
 from lab.errors import LabError, StartFailed
+from lab.fabric.layout import COMPOSE, Layout
+from lab.faults.clock_control import make_clock
 from lab.home import (
     CoordinatorRecord,
     LabRecord,
@@ -20,13 +24,9 @@ from lab.home import (
     StoreRecord,
     write_record,
 )
-from lab.layout import COMPOSE, Layout
-from lab.procfs import Process, boot_id, everybody
-from lab.san_launching import lun_ids, portals_wanted, target_name
+from lab.process.procfs import Process, boot_id, everybody
 from lab.topology.san import SAN, witness_lun
 from lab.topology.topology import Topology, dump_topology
-from shell.errors import ShellError
-from shell.io.client import Client
 
 LOOK_EVERY_S = 0.05
 SERVICE = "com.docker.compose.service"

@@ -24,7 +24,7 @@ HOME = Path("/opt/hvlab")
 """As in the Dockerfile."""
 
 OTHERS = ("etcd", "prometheus")
-PACKAGES = ("agent", "coordinator", "hvlab", "lab", "protocol", "san", "shell")
+PACKAGES = ("agent", "coordinator", "hvlab", "lab", "protocol", "san", "cli")
 PROGRAMS = ("grep", "install", "openssl", *OTHERS)
 """What containers call besides Python, as far as it is here."""
 

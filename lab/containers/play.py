@@ -11,10 +11,10 @@ import time
 from collections.abc import Callable
 from typing import Any
 
+from cli.io.client import Client
 from lab.cluster import until
 from lab.containers.docker import container, network, said
 from lab.errors import LabError
-from shell.io.client import Client
 
 VM = "moving"
 MEMORY = "256MiB"

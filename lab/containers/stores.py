@@ -11,8 +11,8 @@ from collections.abc import Sequence
 from ipaddress import IPv4Network
 from typing import Any, NoReturn
 
-from lab import etcd
 from lab.containers.addressing import STATE, own_subnets
+from lab.deploy import etcd
 from lab.topology.checks import ETCD_MEMBERS
 from lab.topology.topology import Topology
 

@@ -11,7 +11,7 @@ import sys
 from collections.abc import Sequence
 from typing import NoReturn
 
-from lab.layout import USUAL_PORTS
+from lab.fabric.layout import USUAL_PORTS
 from lab.netns.shaping import Shape, shape
 from lab.topology.networks import Queue, nic
 from lab.topology.topology import Topology

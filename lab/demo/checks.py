@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import Any
 
+from cli.render.units import mib_per_s, ms
 from protocol.names import PAGE_BYTES
-from shell.amounts import mib_per_s, ms
 
 Row = Mapping[str, Any]
 

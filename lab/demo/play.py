@@ -18,22 +18,22 @@ from collections.abc import Awaitable, Callable, Sequence
 import rich.console
 import typer
 
+from cli.errors import ShellError
+from cli.io.client import Client
+from cli.io.runner import run
+from cli.render.progress import step_of
 from lab.commands.labs import ending_in_order, home, print_data
 from lab.demo import checks
 from lab.demo.checks import MID_COPY, Check
 from lab.demo.report import Report, Result, as_data, exit_code
 from lab.demo.scene import Data, Scene
+from lab.deploy.form_cluster import bring_up, keep_logs
+from lab.deploy.supervisor import kill_node, restart_node, stop_lab
 from lab.errors import LabError
-from lab.forming import bring_up, keep_logs
 from lab.home import Home, LabRecord
-from lab.interrupts import uninterrupted
-from lab.processes import kill_node, restart_node, stop_lab
-from lab.procfs import runs
+from lab.process.interrupts import uninterrupted
+from lab.process.procfs import runs
 from lab.topology.topology import Topology, builtin
-from shell.errors import ShellError
-from shell.io.client import Client
-from shell.io.desk import run
-from shell.progress import step_of
 
 PLAY_WITHIN_S = 80.0
 """The rest of the 90 s is for ending what was started."""

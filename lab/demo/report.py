@@ -7,9 +7,9 @@ from typing import Any
 import rich.console
 import rich.markup
 
+from cli.errors import DONE, FAILED, INCONCLUSIVE
+from cli.render import tables
 from lab.demo.checks import Check
-from shell import tables
-from shell.errors import DONE, FAILED, INCONCLUSIVE
 
 SIGNS = {True: "[green]✓[/]", False: "[red]✗[/]", None: "[yellow]?[/]"}
 

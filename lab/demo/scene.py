@@ -6,14 +6,14 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from cli.errors import Declined
+from cli.io.client import Client
+from cli.render.progress import Bars, ended
 from lab.demo.checks import Sample
 from lab.demo.report import Report
+from lab.deploy.form_cluster import state_of_node
 from lab.errors import LabError
-from lab.forming import state_of_node
 from lab.home import LabRecord
-from shell.errors import Declined
-from shell.io.client import Client
-from shell.progress import Bars, ended
 
 Data = dict[str, Any]
 Look = Callable[[Sequence[Data]], Awaitable[None]]

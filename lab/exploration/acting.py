@@ -7,7 +7,7 @@ from typing import Any
 
 from agent import actions as agent_actions
 from agent import events as agent_events
-from agent.pull_words import PullAction
+from agent.migration.postcopy.events import PullAction
 from coordinator import actions as lead_actions
 from coordinator import events as lead_events
 from coordinator.core import CoordinatorCore

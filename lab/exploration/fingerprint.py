@@ -16,9 +16,9 @@ from typing import Any
 import msgpack  # type: ignore[import-untyped]
 
 from agent.config import Limits
-from agent.heartbeat import Heartbeats
+from agent.membership.heartbeat import Heartbeats
 from coordinator.groups.health import Watched
-from coordinator.store.book import Book
+from coordinator.store.cache import Book
 from lab.exploration.world import BEGINS_S, TIMING, World
 from lab.simulation.store import MemoryStore
 from protocol.names import Endpoint, Member, Timing, View, VmSpec, VoteConfig

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, field
 
-from agent.holds import may_run
+from agent.vm.holds import may_run
 from protocol.names import AttemptId, Epoch, Hold, VmName
 
 

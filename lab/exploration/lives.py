@@ -4,7 +4,7 @@ from typing import Any
 
 from agent import events as agent_events
 from agent.core import AgentCore
-from agent.pull_words import PullBroke
+from agent.migration.postcopy.events import PullBroke
 from coordinator import events as lead_events
 from coordinator.events import LinkId
 from lab.exploration.world import (

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from agent.pull_words import (
+from agent.migration.postcopy.events import (
     CountMissing,
     EndGuest,
     LateLanded,

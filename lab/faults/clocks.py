@@ -4,9 +4,9 @@ import asyncio
 import contextlib
 from dataclasses import dataclass, field
 
-from lab.clocks import CLOCK_RATES, clock_of, turn
+from cli.errors import Inconclusive
+from lab.faults.clock_control import CLOCK_RATES, clock_of, turn
 from lab.faults.interface import Fault, seen
-from shell.errors import Inconclusive
 
 RESTLESS_S = 0.5
 

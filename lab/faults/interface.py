@@ -6,8 +6,8 @@ import contextlib
 from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
 
+from cli.errors import Inconclusive
 from lab.home import LabRecord
-from shell.errors import Inconclusive
 
 PROVED_WITHIN_S = 5.0
 LOOK_EVERY_S = 0.05

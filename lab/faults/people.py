@@ -6,11 +6,11 @@ from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import urlsplit
 
+from cli.errors import Inconclusive, ShellError
+from cli.io.client import PREFIX, Client
+from lab.deploy.leaders import leading_api
 from lab.errors import LabError
 from lab.faults.interface import Fault
-from lab.leaders import leading_api
-from shell.errors import Inconclusive, ShellError
-from shell.io.client import PREFIX, Client
 
 READERS = 20
 

@@ -4,11 +4,11 @@ import asyncio
 import contextlib
 from dataclasses import dataclass, field
 
-from lab import deeds
+from cli.errors import Inconclusive
+from lab.faults import process_ops
 from lab.faults.interface import Fault
 from lab.home import read_record
-from lab.procfs import Process, runs
-from shell.errors import Inconclusive
+from lab.process.procfs import Process, runs
 
 ASLEEP_S, AWAKE_S = 0.12, 0.03
 """A starved process gets a fifth of its time, in pieces that are shorter than any lease."""
@@ -21,7 +21,7 @@ class Killed(Fault):
     killed: tuple[Process, ...] = ()
 
     async def apply(self) -> None:
-        self.killed = await deeds.kill(self.lab, self.victim, agent_only=False)
+        self.killed = await process_ops.kill(self.lab, self.victim, agent_only=False)
 
     async def verify(self) -> str:
         if any(map(runs, self.killed)):
@@ -30,11 +30,11 @@ class Killed(Fault):
 
     async def heal(self) -> None:
         if self.killed:
-            await deeds.restart(self.lab, self.victim, agent_only=False)
+            await process_ops.restart(self.lab, self.victim, agent_only=False)
             self.lab = read_record(self.lab.state_dir) or self.lab
 
     async def verify_healed(self) -> None:
-        if not runs(deeds.program(self.lab, self.victim).process):
+        if not runs(process_ops.program(self.lab, self.victim).process):
             raise Inconclusive(f"{self.victim} was started again, and has ended")
 
 
@@ -46,18 +46,18 @@ class Asleep(Fault):
     stopped: tuple[Process, ...] = ()
 
     async def apply(self) -> None:
-        self.stopped = await deeds.freeze(self.lab, self.victim, self.agent_only)
+        self.stopped = await process_ops.freeze(self.lab, self.victim, self.agent_only)
 
     async def verify(self) -> str:
-        await deeds.until_states(self.stopped, "TtZX")
+        await process_ops.until_states(self.stopped, "TtZX")
         return "the kernel shows it stopped"
 
     async def heal(self) -> None:
         if self.stopped:
-            await deeds.thaw(self.lab, self.victim, agent_only=False)
+            await process_ops.thaw(self.lab, self.victim, agent_only=False)
 
     async def verify_healed(self) -> None:
-        await deeds.until_states(self.stopped, "RSDIZX")
+        await process_ops.until_states(self.stopped, "RSDIZX")
 
 
 @dataclass
@@ -84,12 +84,12 @@ class Starved(Fault):
             await self._nap()
 
     async def _nap(self) -> None:
-        await deeds.freeze(self.lab, self.victim, agent_only=True)
+        await process_ops.freeze(self.lab, self.victim, agent_only=True)
         self.naps += 1
         try:
             await asyncio.sleep(ASLEEP_S)
         finally:
-            await deeds.thaw(self.lab, self.victim, agent_only=True)
+            await process_ops.thaw(self.lab, self.victim, agent_only=True)
 
     async def verify(self) -> str:
         if self.job is None or self.job.done():
@@ -103,4 +103,6 @@ class Starved(Fault):
                 await self.job
 
     async def verify_healed(self) -> None:
-        await deeds.until_states([deeds.program(self.lab, self.victim).process], "RSDIZX")
+        await process_ops.until_states(
+            [process_ops.program(self.lab, self.victim).process], "RSDIZX"
+        )

@@ -3,12 +3,12 @@
 import random
 from collections import Counter
 
+from cli.io.client import Client
+from lab.deploy.leaders import led_by
 from lab.errors import LabError
 from lab.faults.people import open_attempt
 from lab.home import LabRecord
-from lab.leaders import led_by
 from lab.topology.marked_yaml import did_you_mean
-from shell.io.client import Client
 
 ROLES = {
     "source": "the node that the newest migration leaves",

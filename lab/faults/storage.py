@@ -3,13 +3,13 @@
 from dataclasses import dataclass
 from pathlib import Path
 
-from lab import deeds, san_admin
+from cli.errors import Inconclusive
 from lab.errors import LabError
+from lab.faults import process_ops, san_admin
 from lab.faults.interface import Fault
 from lab.faults.programs import MachineAsleep
-from lab.procfs import runs
+from lab.process.procfs import runs
 from lab.topology.san import SAN
-from shell.errors import Inconclusive
 
 SLOW_S = 0.2
 
@@ -114,7 +114,7 @@ class Unwritable(Fault):
         if self._in_the_way.is_dir():
             self._in_the_way.rmdir()
         if not runs(self.lab.node(self.victim).process):
-            await deeds.restart(self.lab, self.victim, agent_only=False)
+            await process_ops.restart(self.lab, self.victim, agent_only=False)
 
     async def verify_healed(self) -> None:
         if self._in_the_way.is_dir():

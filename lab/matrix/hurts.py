@@ -9,9 +9,9 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial
 
-from lab.simulation import operator_faults as people
 from lab.simulation.cluster import SimCluster
-from lab.simulation.faults import (
+from lab.simulation.faults import operators as people
+from lab.simulation.faults.catalog import (
     LAB_FAULTS,
     NODE_FAULTS,
     CancelMigration,
@@ -20,9 +20,9 @@ from lab.simulation.faults import (
     cut_between,
     ways_of,
 )
+from lab.simulation.faults.network import Flap, Late, Narrow, Reset
+from lab.simulation.faults.storage import STORAGE_FAULTS
 from lab.simulation.net import Way
-from lab.simulation.storage_faults import STORAGE_FAULTS
-from lab.simulation.wire_faults import Flap, Late, Narrow, Reset
 from protocol.names import AttemptId, NodeName, VmName
 
 USUAL_S = 9.0

@@ -5,8 +5,8 @@ what kind of migration comes by there.
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from agent import source_states, target_states
-from agent.moves import Move
+from agent.migration import source_states, target_states
+from agent.migration.context import Move
 from agent.policies import DEFAULT_POLICY
 from lab.simulation.operators import POST_COPY
 from protocol.names import Step, Verify

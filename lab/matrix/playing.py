@@ -14,11 +14,11 @@ from lab.matrix.cells import Cell
 from lab.matrix.hurts import HURTS, Aim, Hurt, Needs
 from lab.recording.simulated import SimRecorder
 from lab.simulation.cluster import Setting, SimCluster
-from lab.simulation.faults import Fault
+from lab.simulation.faults.catalog import Fault
+from lab.simulation.faults.unhealed import wounds
 from lab.simulation.operators import wave_vm
-from lab.simulation.storage_seeds import ledger_vm
-from lab.simulation.volume_keeping import make_volumes, put_right, volume_complaints
-from lab.simulation.wounds import wounds
+from lab.simulation.runners.storage_seeds import ledger_vm
+from lab.simulation.storage.volume_operators import make_volumes, put_right, volume_complaints
 from protocol.names import AttemptId, NodeName, QuorumMode, Step, Timing, VmName
 
 SEED = 3

@@ -10,7 +10,7 @@ from lab.bench.report import as_rich
 from lab.matrix import report
 from lab.matrix.cells import CELLS
 from lab.matrix.playing import SEED, Played, Verdict, play
-from lab.simulation.showing import all_played
+from lab.simulation.runners.display import all_played
 
 
 def play_matrix(

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from typing import Any, Literal
 
-from lab.layout import Ports
+from lab.fabric.layout import Ports
 from lab.netns.shaping import TCP, UDP, ports_of
 from lab.topology.networks import TrafficClass
 

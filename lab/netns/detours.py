@@ -6,7 +6,7 @@ all, and what slows two hosts alone. Where it has nothing to do, frames stay in 
 
 from collections.abc import Iterable, Mapping
 
-from lab.layout import USUAL_PORTS, Ports
+from lab.fabric.layout import USUAL_PORTS, Ports
 from lab.netns.cuts import Cut, Rule
 from lab.netns.naming import port_index
 from lab.netns.plan import port_of

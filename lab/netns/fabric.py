@@ -10,9 +10,10 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from lab.deploy.relay import RELAY
 from lab.errors import LabError, TopologyError
+from lab.fabric.layout import USUAL_PORTS, Layout, Ports
 from lab.home import Home, read_record
-from lab.layout import USUAL_PORTS, Layout, Ports
 from lab.netns import records
 from lab.netns.cuts import Rule
 from lab.netns.detours import remarks
@@ -27,8 +28,7 @@ from lab.netns.entering import (
 from lab.netns.naming import Names, tags
 from lab.netns.plan import Plan, layout_of, plan, refusal
 from lab.netns.wiring import wiring
-from lab.procfs import boot_id
-from lab.relay_launching import RELAY
+from lab.process.procfs import boot_id
 from lab.topology.topology import Topology
 
 if TYPE_CHECKING:

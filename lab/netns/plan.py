@@ -6,7 +6,7 @@ Nothing is made or tested here, so no rights are needed to look at a plan.
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from lab.layout import Layout, Ports
+from lab.fabric.layout import Layout, Ports
 from lab.netns import naming
 from lab.netns.naming import OPERATORS, OPERATORS_NUMBER, Names
 from lab.netns.shaping import RATE_MAX, Shape, shape

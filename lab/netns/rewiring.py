@@ -5,21 +5,21 @@ import contextlib
 import dataclasses
 from functools import partial
 
+from cli.errors import Inconclusive
+from lab.deploy.relay import RELAY, relay_argv, relay_record
+from lab.deploy.supervisor import PROGRAMS, READY_WITHIN_S
 from lab.errors import LabError
+from lab.fabric.layout import USUAL_PORTS
 from lab.home import Home, LabRecord, read_record, update_record
-from lab.layout import USUAL_PORTS
 from lab.netns import filtering, making, records
 from lab.netns.cuts import Cut
 from lab.netns.entering import apart, inside
 from lab.netns.plan import plan
 from lab.netns.wiring import Wiring, wiring
-from lab.processes import PROGRAMS, READY_WITHIN_S
+from lab.process.spawn import kill, ready, spawn
 from lab.relay.asking import ask_relay
 from lab.relay.faults import dump
-from lab.relay_launching import RELAY, relay_argv, relay_record
-from lab.spawning import kill, ready, spawn
 from lab.topology.topology import load_topology
-from shell.errors import Inconclusive
 
 
 def rewire(record: LabRecord, before: tuple[Cut, ...], after: tuple[Cut, ...]) -> None:

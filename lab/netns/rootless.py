@@ -12,7 +12,7 @@ from pathlib import Path
 from lab.errors import LabError
 from lab.home import LabRecord
 from lab.netns.entering import CLONE_NEWNET, FOLDER
-from lab.procfs import runs
+from lab.process.procfs import runs
 
 CLONE_NEWNS, CLONE_NEWUSER = 0x00020000, 0x10000000
 MS_REC, MS_PRIVATE = 0x4000, 0x40000

@@ -7,7 +7,7 @@ to it. A class is told by its ports, at either end of a connection.
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from lab.layout import Ports
+from lab.fabric.layout import Ports
 from lab.topology.networks import PRIORITY_MAX, Queue, TrafficClass
 
 TCP, UDP = 6, 17

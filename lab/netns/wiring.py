@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
-from lab.layout import Ports
+from lab.fabric.layout import Ports
 from lab.netns.cuts import Cut, Rule, rules
 from lab.netns.detours import detours, doors, faults, is_relayed
 from lab.netns.detours import rules as detour_rules

@@ -6,10 +6,10 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 
 from agent.guests.disk_queue import Deed
-from agent.io.access_log import Access as Logged
-from agent.io.ring import Ring
+from agent.storage.vdisk.io.access_log import Access as Logged
+from agent.storage.vdisk.io.ring import Ring
 from lab.checker.record import Access, Line
-from lab.evidence import Witness
+from lab.recording.worker_probe import Witness
 
 RING = "/memfd:ring-"
 

@@ -6,10 +6,10 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any, Literal
 
+from cli.io.client import Client
 from lab.checker.record import Attempt, Event, Lab, Leader, Networks, Owner, View
 from lab.recording.file import Changes
 from protocol.names import VoteConfig
-from shell.io.client import Client
 
 LATE_S = 1.0
 """What is asked for may be so old when it is written, on a busy machine."""

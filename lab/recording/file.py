@@ -5,8 +5,8 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
 
+from cli.errors import BadWords
 from lab.checker.record import Line, as_text
-from shell.errors import BadWords
 
 
 @contextlib.contextmanager

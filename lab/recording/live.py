@@ -5,17 +5,17 @@ import contextlib
 import time
 from collections.abc import Awaitable, Callable, Iterator
 
+from cli.errors import ShellError
+from cli.io.client import Client
 from lab.checker.record import End, Keys, Line, Write
-from lab.evidence import boottime
 from lab.home import LabRecord, read_record
-from lab.procfs import newest_pid
+from lab.process.procfs import newest_pid
 from lab.recording.answers import Answers, lab_line
 from lab.recording.file import Changes
 from lab.recording.programs import Programs
+from lab.recording.worker_probe import boottime
 from lab.recording.workers import Workers
 from san.io.evidence import KeysSeen, read_evidence
-from shell.errors import ShellError
-from shell.io.client import Client
 
 LOOK_EVERY_S = 0.01
 """A guest that runs says so at least that often."""

@@ -4,18 +4,18 @@ import contextlib
 from collections.abc import Callable, Iterator
 from typing import Literal
 
-from agent.io.record import kept_in
-from agent.io.witness import WitnessFolder
+from agent.io.state_dir import kept_in
+from agent.witness.io.folder import WitnessFolder
+from cli.errors import ShellError
 from lab.checker.record import Program, Wires, Witness
 from lab.errors import LabError
+from lab.faults.san_admin import tell
 from lab.home import LabRecord
 from lab.netns import records
-from lab.procfs import Process, stat
+from lab.process.procfs import Process, stat
 from lab.recording.file import Changes
-from lab.san_admin import tell
 from protocol.errors import ClusterError
 from protocol.names import VoteConfig
-from shell.errors import ShellError
 
 
 class Programs:

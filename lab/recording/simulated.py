@@ -28,10 +28,10 @@ from lab.checker.record import (
 from lab.recording.file import new_record
 from lab.recording.simulated_guests import SimGuests
 from lab.simulation.agent import SimAgent
-from lab.simulation.ballots import Violation
 from lab.simulation.cluster import SimCluster, Watched, unwatched
 from lab.simulation.coordinator import CoordinatorProcess
-from lab.simulation.san import Accepted
+from lab.simulation.invariants.votes import Violation
+from lab.simulation.storage.san import Accepted
 
 PEACE_S = 120.0
 

@@ -9,12 +9,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal
 
-from agent.io.control import LeasePage, WorkerState
+from agent.vm.io.control_block import LeasePage, WorkerState
 from lab.checker.record import Guest, Line
-from lab.evidence import Witness, all_workers
 from lab.home import LabRecord
-from lab.procfs import Process, runs
+from lab.process.procfs import Process, runs
 from lab.recording.accesses import Accesses
+from lab.recording.worker_probe import Witness, all_workers
 from protocol.names import Hold
 
 TELL_EVERY_S = 0.25

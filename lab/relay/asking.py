@@ -4,10 +4,10 @@ import json
 import socket
 from typing import Any
 
+from cli.errors import Inconclusive
 from lab.errors import LabError
 from lab.home import LabRecord
 from protocol.io.unix_path import short_path
-from shell.errors import Inconclusive
 
 ANSWER_WITHIN_S = 5.0
 

@@ -15,7 +15,7 @@ from lab.topology.networks import TrafficClass, hosts_on, nic
 from lab.topology.words import format_rate
 
 if TYPE_CHECKING:
-    from lab.layout import Layout, Ports
+    from lab.fabric.layout import Layout, Ports
     from lab.topology.topology import Topology
 
 BEHIND_BY = 100

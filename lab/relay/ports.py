@@ -4,10 +4,10 @@ plugged in there, and its clients, who stay when the VM moves.
 
 from collections.abc import Iterator
 
-from protocol.carrying import CLIENTS_MAX, End, numbered
 from protocol.errors import BadFrame
 from protocol.messages.cables import Carried, ClientAt, PluggedIn, Rehomed
 from protocol.names import Epoch
+from protocol.proxy_stream import CLIENTS_MAX, End, numbered
 
 
 class Port:

@@ -6,10 +6,10 @@ from typing import Any
 
 import junitparser
 
+from cli.errors import DONE, FAILED, INCONCLUSIVE
 from lab.scenarios.expectations import Judged, Verdict
 from lab.scenarios.history import History
 from lab.scenarios.script import Script
-from shell.errors import DONE, FAILED, INCONCLUSIVE
 
 EXIT_CODES = {Verdict.PASS: DONE, Verdict.FAIL: FAILED, Verdict.INCONCLUSIVE: INCONCLUSIVE}
 

@@ -7,25 +7,25 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from cli.errors import BadWords, Inconclusive, ShellError
 from lab.cluster import running
+from lab.deploy.form_cluster import keep_logs
 from lab.errors import LabError, UnknownFabric
-from lab.fabrics import FABRICS
-from lab.forming import keep_logs
+from lab.fabric.layout import COMPOSE, Fabric
+from lab.fabric.registry import FABRICS
 from lab.home import Home
-from lab.layout import COMPOSE, Fabric
 from lab.scenarios.expectations import Judged, Verdict, judge
 from lab.scenarios.history import History
-from lab.scenarios.live_lab import topology_for, why_not, why_not_in_containers
-from lab.scenarios.live_moments import Missed
-from lab.scenarios.live_story import LiveStory, Look
+from lab.scenarios.live.lab import topology_for, why_not, why_not_in_containers
+from lab.scenarios.live.runner import LiveStory, Look
+from lab.scenarios.live.triggers import Missed
 from lab.scenarios.played import Played
 from lab.scenarios.script import Line, Mistake, Script, parse
 from lab.scenarios.script_checks import mistake
 from lab.scenarios.standing import Standing
-from lab.simulation.ballots import Violation
 from lab.simulation.cluster import Watched, unwatched
-from lab.simulation.story import WELL, Story
-from shell.errors import BadWords, Inconclusive, ShellError
+from lab.simulation.invariants.votes import Violation
+from lab.simulation.runners.scenario import WELL, Story
 
 SIMULATED = "simulated"
 TRIES = 3

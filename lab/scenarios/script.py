@@ -1,6 +1,6 @@
-"""Scripts of scenarios: docs/scenarios.md has the language.
+"""Scripts of scenarios: docs/reference/scenarios.md has the language.
 
-`lab.simulation.story` plays a script in simulated time, `lab.scenarios.live_story` on real
+`lab.simulation.runners.scenario` plays a script in simulated time, `lab.scenarios.live.runner` on real
 processes.
 """
 

@@ -5,7 +5,7 @@ moments that have passed, conditions that can never hold.
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
-from lab.clocks import CLOCK_RATES
+from lab.faults.clock_control import CLOCK_RATES
 from lab.scenarios.condition_checks import impossible
 from lab.scenarios.script import Line, Mistake, Script
 from lab.scenarios.triggers import Trigger

@@ -5,17 +5,17 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from agent import actions, events
-from agent.copy_record import DatabaseCopy
 from agent.core import AgentCore
 from agent.events import Event
+from agent.witness.db_copy_record import DatabaseCopy
 from lab.simulation import saved
-from lab.simulation.disks import SimDisks
 from lab.simulation.guest import LeasePage, SimWorker
-from lab.simulation.ledger import take_over
 from lab.simulation.migration import SourceStreams, Streams, TargetStreams, digest, resuming
 from lab.simulation.net import End, Link
 from lab.simulation.pulling import SimPulls
 from lab.simulation.sampling import answering
+from lab.simulation.storage.disks import SimDisks
+from lab.simulation.storage.ledger import take_over
 from lab.simulation.vms import SimVms
 from lab.simulation.witness import Failed, Seen
 from protocol.messages import Consented, Progress

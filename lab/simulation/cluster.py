@@ -9,17 +9,17 @@ from dataclasses import dataclass, field
 
 from coordinator.requests import FormCluster, Request, Response
 from lab.simulation.agent import SimAgent
-from lab.simulation.ballots import Violation
-from lab.simulation.checker import CheckedStore, Checker
 from lab.simulation.coordinator import SimCoordinator
-from lab.simulation.disk_history import DiskHistory
 from lab.simulation.guest import SimWorker
-from lab.simulation.ledger import Ledger
+from lab.simulation.invariants.checker import CheckedStore, Checker
+from lab.simulation.invariants.storage import StorageChecks
+from lab.simulation.invariants.votes import Violation
 from lab.simulation.net import End, Link, Network, Weather
 from lab.simulation.node import SimMachine
-from lab.simulation.san import SimSan
 from lab.simulation.saved import SavedFiles
-from lab.simulation.storage_checks import StorageChecks
+from lab.simulation.storage.disk_history import DiskHistory
+from lab.simulation.storage.ledger import Ledger
+from lab.simulation.storage.san import SimSan
 from lab.simulation.store import HONEST, SimStore, Trouble
 from lab.simulation.witness import SimWitness
 from lab.simulation.world import Clock, World

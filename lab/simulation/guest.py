@@ -9,7 +9,7 @@ more if the wave's crest has passed it.
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from agent import holds as rules
+from agent.vm import holds as rules
 from lab.simulation.world import Clock, World
 from protocol.names import PAGE_BYTES, AttemptId, Epoch, Hold, Incarnation, VmName, VmSpec
 

@@ -11,7 +11,13 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from agent import actions, events
-from agent.resume_words import AwaitSource, CopyBroke, Reconnect, Reconnected, SourceReturned
+from agent.migration.reconnect_events import (
+    AwaitSource,
+    CopyBroke,
+    Reconnect,
+    Reconnected,
+    SourceReturned,
+)
 from lab.simulation.guest import SimWorker
 from lab.simulation.net import End, Link
 from protocol.messages import MigrationMessage, RoundRecord

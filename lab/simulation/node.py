@@ -7,8 +7,8 @@ from agent import actions
 from agent.actions import NodeRecord
 from agent.config import AgentConfig, Limits
 from lab.simulation.agent import SimAgent
-from lab.simulation.ballots import Violation
 from lab.simulation.guest import SimWorker
+from lab.simulation.invariants.votes import Violation
 from lab.simulation.world import Clock
 from protocol.names import Endpoint, Hold, Incarnation, NodeName
 from protocol.processors import Processor

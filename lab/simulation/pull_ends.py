@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from agent import actions, pulls
+from agent import actions
 from agent.events import Event
-from agent.pull_order import PullOrder
-from agent.pull_words import (
+from agent.migration.postcopy import wire
+from agent.migration.postcopy.events import (
     LateLanded,
     MapDrawn,
     PullBroke,
@@ -21,6 +21,7 @@ from agent.pull_words import (
     PullJoined,
     PullServed,
 )
+from agent.migration.postcopy.scheduler import PullOrder
 from lab.simulation.guest import SimWorker
 from lab.simulation.migration import numbers, protect
 from lab.simulation.net import End, Link
@@ -128,7 +129,7 @@ class SimServing(Side):
         missing = np.zeros(len(self.worker.pages), np.bool_)
         missing[numbers(self.worker.dirty & ~self.named & ~ALWAYS_SENT)] = True
         self.named |= self.worker.dirty & ~ALWAYS_SENT
-        drawn = MapDrawn(self.attempt, pulls.missing_parts(self.attempt, missing))
+        drawn = MapDrawn(self.attempt, wire.missing_parts(self.attempt, missing))
         self.agent.later(0.001, self.agent.feed, drawn)
 
     def send_late(self, most_pages: int) -> None:
@@ -157,7 +158,7 @@ class SimServing(Side):
             case ("lacking", tuple(pages)):
                 missing = np.zeros(len(self.worker.pages), np.bool_)
                 missing[list(pages)] = True
-                for part in pulls.lacking_parts(self.attempt, missing):
+                for part in wire.lacking_parts(self.attempt, missing):
                     self._order.told(part.first, part.bitmap, part.is_last)
                 if not self._turn:
                     self._began_s = self.agent.cluster.world.now

@@ -5,8 +5,9 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from agent import actions, pulls
-from agent.pull_words import (
+from agent import actions
+from agent.migration.postcopy import wire
+from agent.migration.postcopy.events import (
     CountMissing,
     EndGuest,
     MissingCounted,
@@ -105,7 +106,7 @@ class SimPulls:
         if pulling is None or not pulling.worker.alive:
             return
         missing = np.zeros(len(pulling.worker.pages), np.bool_)
-        named = pulls.mark(missing, action.first, action.bitmap)
+        named = wire.mark(missing, action.first, action.bitmap)
         pulling.punch(sum(1 << int(page) for page in named))
 
     def _count(self, action: CountMissing) -> None:

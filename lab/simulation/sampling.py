@@ -3,11 +3,12 @@
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from agent import questions, sampling
+from agent import queries
 from agent.actions import SampleWrites
 from agent.events import Answered
+from agent.forecast import sampling
 from agent.forecast.prediction import Sample
-from agent.measure_words import TakeMeasure
+from agent.validation.actions import TakeMeasure
 from lab.simulation.guest import SimWorker
 from protocol.messages import Spread, Window, WritesForecast
 from protocol.messages.validations import Surroundings
@@ -38,6 +39,6 @@ def answering(agent: "SimAgent") -> dict[type[Any], Callable[[Any], None]]:
 
     def measure(action: TakeMeasure) -> None:
         """There is no machine to look at, and nothing to list."""
-        agent.feed(Answered(questions.answer(action.order, Surroundings(()))))
+        agent.feed(Answered(queries.answer(action.order, Surroundings(()))))
 
     return {SampleWrites: sample, TakeMeasure: measure}

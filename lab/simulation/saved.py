@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING, Any
 
 from agent import events
 from agent.actions import CreateVm
-from agent.save_words import RemoveState, StateNotWritten, StateWritten, WriteState
-from lab.simulation.ballots import Violation
+from agent.vm.save_events import RemoveState, StateNotWritten, StateWritten, WriteState
 from lab.simulation.guest import SimWorker
+from lab.simulation.invariants.votes import Violation
 from protocol.names import Epoch, VmName, VmSpec
 
 if TYPE_CHECKING:

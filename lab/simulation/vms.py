@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING
 from agent import actions, events
 from agent.events import Event
 from lab.simulation.guest import SimWorker
-from lab.simulation.ledger import Ledger
 from lab.simulation.saved import not_there, restore
+from lab.simulation.storage.ledger import Ledger
 from protocol.names import Hold, Step, VmName
 
 if TYPE_CHECKING:

@@ -7,7 +7,7 @@ from typing import Any
 import yaml
 
 from lab.errors import TopologyError
-from protocol.naming import nearest
+from protocol.suggestions import nearest
 
 Place = tuple[str | int, ...]
 """Where in a document: keys and indexes from the top, such as ("nodes", "node1", "memory")."""

@@ -12,8 +12,8 @@ import pydantic
 import yaml
 from pydantic import BeforeValidator, Field, WithJsonSchema
 
-from lab.clocks import CLOCK_DRIFT
 from lab.errors import TopologyError
+from lab.faults.clock_control import CLOCK_DRIFT
 from lab.topology.checks import check
 from lab.topology.installation import BARE, Installed
 from lab.topology.marked_yaml import MarkedYaml, Place, did_you_mean, dotted, read_yaml
@@ -362,6 +362,9 @@ def _problem(error: Any, document: MarkedYaml) -> tuple[Place, str]:
             near = f": {hint}" if hint.startswith("did you mean") else ""
             return place, f"{where}: {error['msg'][0].lower()}{error['msg'][1:]}{near}"
         case "model_type" | "dict_type" | "mapping_type":
-            return place, f"{where} must hold keys with values, such as those in docs/topology.md"
+            return (
+                place,
+                f"{where} must hold keys with values, such as those in docs/reference/topology.md",
+            )
         case _:
             return place, f"{where}: {error['msg'][0].lower()}{error['msg'][1:]}"

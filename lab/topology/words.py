@@ -5,7 +5,7 @@ from typing import Annotated
 
 from pydantic import AfterValidator, BeforeValidator, PlainSerializer, WithJsonSchema
 
-from lab.clocks import CLOCK_RATES
+from lab.faults.clock_control import CLOCK_RATES
 from lab.topology.marked_yaml import did_you_mean
 from protocol import names
 from protocol.processors import PROCESSORS

@@ -8,8 +8,8 @@ from dataclasses import asdict, replace
 from pathlib import Path
 
 from lab.errors import LabError, UnknownNode
+from lab.fabric.layout import COMPOSE, USUAL_PORTS
 from lab.home import LabRecord, locked
-from lab.layout import COMPOSE, USUAL_PORTS
 from lab.netns import detours, records
 from lab.netns.cuts import Cut, Way, healed, with_cut
 from lab.netns.plan import hosts

@@ -11,7 +11,7 @@ from lab.home import LabRecord
 from lab.links.impairment import CLEAN
 from lab.links.measured import Measured, as_set, hindered
 from lab.netns import records
-from lab.procfs import waited_s
+from lab.process.procfs import waited_s
 from lab.relay.asking import ask_relay
 from lab.relay.faults import Way
 from lab.relay.plan import PROBES

@@ -2,8 +2,8 @@
 
 from dataclasses import dataclass
 
+from protocol.migration_options import AS_USUAL, Travel
 from protocol.names import ClusterId, Epoch, Incarnation, Term, VmName
-from protocol.travel import AS_USUAL, Travel
 
 
 @dataclass(frozen=True, slots=True)

@@ -24,7 +24,7 @@ class HeartbeatAnswer:
     that long; `witness_s` > 0 promises the witness's vote, which the sender carries, as well.
 
     Who is promised counts it from the moment it sent the heartbeat that is answered
-    (docs/protocol.md, lease).
+    (docs/concepts/protocol.md, lease).
     """
 
     cluster: ClusterId

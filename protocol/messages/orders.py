@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass
 
+from protocol.migration_options import AS_USUAL, Travel
 from protocol.names import (
     AttemptId,
     ClusterId,
@@ -18,7 +19,6 @@ from protocol.names import (
     VmSpec,
     VoteConfig,
 )
-from protocol.travel import AS_USUAL, Travel
 
 
 @dataclass(frozen=True, slots=True)

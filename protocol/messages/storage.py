@@ -1,6 +1,6 @@
 """The control link about shared storage: disks, their owners, and the volumes on them.
 
-What the orders mean and when they may be given is in docs/protocol.md, shared volumes.
+What the orders mean and when they may be given is in docs/concepts/protocol.md, shared volumes.
 """
 
 from dataclasses import dataclass

@@ -3,7 +3,7 @@
 from agent.actions import NodeRecord
 from agent.config import AgentConfig, Limits
 from agent.core import AgentCore
-from agent.moves import Here
+from agent.migration.context import Here
 from protocol.names import (
     ClusterId,
     Endpoint,

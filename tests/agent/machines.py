@@ -5,7 +5,7 @@ from typing import Any
 
 from agent.actions import Action
 from agent.events import PeerSaid
-from agent.moves import Here, IllegalEvent, Move
+from agent.migration.context import Here, IllegalEvent, Move
 from protocol.messages import Decided
 
 Step = Callable[[Any, Any, Here], tuple[Any, tuple[Action, ...]]]

@@ -21,7 +21,7 @@ from agent.events import (
     VmDestroyed,
     VmFailed,
 )
-from agent.kept_image import ImagesKept
+from agent.memory.image_cache import ImagesKept
 from protocol.messages import (
     FailVm,
     GaveUp,

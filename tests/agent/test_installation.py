@@ -4,7 +4,7 @@ import pytest
 
 from agent import events
 from agent.actions import NodeRecord, Persist
-from agent.pledges import forgotten
+from agent.membership.restart_wait import forgotten
 from protocol.installation import READY, Installation, Management
 from protocol.messages import ChangeInstallation, Hello, InstallationChanged
 from protocol.names import ClusterId, Term

@@ -6,9 +6,7 @@ from typing import Any
 
 from coordinator.events import LinkId, WorkId
 from coordinator.membership.agents import Agent
-from coordinator.pen import Draft, Pen, Plan
 from coordinator.requests import Declined
-from coordinator.scene import Scene
 from coordinator.store.interface import Txn
 from coordinator.store.rows import (
     CLUSTER,
@@ -22,6 +20,8 @@ from coordinator.store.rows import (
     node_key,
     vm_key,
 )
+from coordinator.txn.state import Scene
+from coordinator.txn.writer import Draft, Pen, Plan
 from protocol.messages import Hello, RouteReport, VmReport
 from protocol.names import (
     AttemptId,

@@ -9,11 +9,11 @@ from contextlib import closing
 import numpy as np
 import zstandard
 
-from agent.batches import MAGIC, VERSION
-from agent.io.codecs import decoder_for
-from agent.io.page_receiver import Arrival, PageReceiver, RoundReceived, StreamFailed
+from agent.migration.stream.batches import MAGIC, VERSION
+from agent.migration.stream.io.codecs import decoder_for
+from agent.migration.stream.io.receiver import Arrival, PageReceiver, RoundReceived, StreamFailed
 from protocol.errors import BadBatch, PeerUnreachable
-from tests.agent.io.page_ground import ATTEMPT, PATIENCE_S, Memory
+from tests.agent.migration.stream.io.page_ground import ATTEMPT, PATIENCE_S, Memory
 
 VM_PAGES = 16
 HEADER = struct.Struct("<4sHHQIIIQ")

@@ -1,6 +1,6 @@
 """From any bytes to what a lying source sends: a stream as it is, or batches nearly right."""
 
-from agent.batches import Kind
+from agent.migration.stream.batches import Kind
 from tests.fuzz.lies import bomb, header, hear_out
 
 KINDS = (0, *Kind, 7)

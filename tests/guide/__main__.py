@@ -1,4 +1,4 @@
-"""Prints docs/guide-claims.md anew: `python -m tests.guide`."""
+"""Prints docs/reference/guide-claims.md anew: `python -m tests.guide`."""
 
 from tests.guide.claims import DOCUMENT, document
 

@@ -8,7 +8,7 @@ import yaml
 
 ROOT = Path(__file__).parents[2]
 CLAIMS = Path(__file__).with_name("claims.yaml")
-DOCUMENT = ROOT / "docs/guide-claims.md"
+DOCUMENT = ROOT / "docs/reference/guide-claims.md"
 HEAD = """\
 # The claims of the guide
 
@@ -45,7 +45,7 @@ def claims() -> Iterator[Claim]:
 
 
 def document() -> str:
-    """docs/guide-claims.md as it ought to be."""
+    """docs/reference/guide-claims.md as it ought to be."""
     lines, section = [HEAD], ""
     for claim in claims():
         if claim.section != section:

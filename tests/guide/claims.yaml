@@ -1,5 +1,5 @@
 # What the live migration guide of Hyper-V Server 2008 R2 claims, in our words, by its sections and in its order. Each claim has
-# the tests that show it here, or a reason why nothing can. docs/guide-claims.md is printed from this: python -m tests.guide
+# the tests that show it here, or a reason why nothing can. docs/reference/guide-claims.md is printed from this: python -m tests.guide
 
 Abstract:
   - claim: Whoever follows the guide sets up networks and gets to a live migration.
@@ -61,7 +61,7 @@ Live migration overview:
     none: It takes adapters that no laptop has. A node lists those that its machine has.
   - claim: All VMs have their files on the shared storage.
     tests:
-      - tests/coordinator/storage/test_volume_choice.py::test_it_is_the_volume_with_the_most_room_and_of_equals_the_first
+      - tests/coordinator/storage/volumes/test_placement.py::test_it_is_the_volume_with_the_most_room_and_of_equals_the_first
       - tests/live/test_guide.py::test_the_guide_is_played[set-up-a-virtual-machine-for-live-migration]
   - claim: One node at a time runs a VM and has its state.
     tests:
@@ -93,7 +93,7 @@ Network recommendations:
   - claim: Pages that are encrypted on a private network make live migration a good deal slower, so they should not be.
     tests:
       - tests/coordinator/validation/test_advice.py::test_encrypted_migrations_are_advised_against
-      - tests/coordinator/migration/test_experience.py::test_encrypted_migrations_and_others_say_nothing_of_each_other
+      - tests/coordinator/migration/test_history.py::test_encrypted_migrations_and_others_say_nothing_of_each_other
   - claim: Source and target must be on one subnet.
     tests:
       - tests/coordinator/networks/test_networks.py::test_only_networks_that_both_nodes_are_on_are_tried
@@ -101,7 +101,7 @@ Network recommendations:
     tests:
       - tests/live/test_service.py::test_connections_survive_migrations_and_every_byte_is_heard_once
   - claim: For storage the vendor's recommendations count.
-    none: The SAN is a program of hvlab and has no vendor. docs/san.md says what it does.
+    none: The SAN is a program of hvlab and has no vendor. docs/concepts/san.md says what it does.
 
 Processor compatibility:
   - claim: A setting lets a VM migrate to a machine with another version of the processor.
@@ -115,7 +115,7 @@ Processor compatibility:
       - tests/coordinator/validation/test_judgements.py::test_what_is_wrong_is_found_and_said[Validate Same Processor Architecture-newer-Verdict.WARNING-only with processor compatibility]
   - claim: The setting is one of the VM's processor.
     tests:
-      - tests/shell/test_commands.py::test_what_a_vm_uses_of_a_processor_is_turned_on_and_off
+      - tests/cli/test_commands.py::test_what_a_vm_uses_of_a_processor_is_turned_on_and_off
   - claim: With it the VM has only what all processors of the maker that can run VMs have in common.
     tests:
       - tests/coordinator/groups/test_processors.py::test_a_guest_goes_on_wherever_all_that_it_was_given_is
@@ -130,7 +130,7 @@ Processor compatibility:
     tests:
       - tests/coordinator/groups/test_saving.py::test_saved_memory_goes_on_only_with_the_processor_that_it_was_given
       - tests/coordinator/groups/test_saving.py::test_that_of_a_compatible_vm_goes_on_with_an_older_one
-      - tests/coordinator/storage/test_transfers.py::test_an_import_makes_a_vm_that_is_off_and_goes_on_with_what_it_was_given
+      - tests/coordinator/storage/vm/test_transfers.py::test_an_import_makes_a_vm_that_is_off_and_goes_on_with_what_it_was_given
 
 Steps for implementing live migration:
   - claim: The steps lead to a live migration in the order in which they stand.
@@ -142,14 +142,14 @@ Steps for implementing live migration:
   - claim: A node has no desktop, so one chooses how it is managed from elsewhere (PowerShell, MMC, Server Manager, remote tools).
     tests:
       - tests/protocol/test_installation.py::test_every_edition_knows_its_kind
-      - tests/shell/test_sconfig.py::test_a_way_of_management_is_turned_on_in_the_menu_below
+      - tests/cli/test_sconfig.py::test_a_way_of_management_is_turned_on_in_the_menu_below
   - claim: None of them excludes another.
     tests:
-      - tests/coordinator/io/test_installations.py::test_ways_are_turned_on_one_by_one
+      - tests/coordinator/io/api/handlers/test_installations.py::test_ways_are_turned_on_one_by_one
   - claim: With PowerShell the easiest is an interactive session with the node.
     tests:
-      - tests/shell/powershell/test_remoting.py::test_a_node_of_no_cluster_can_be_spoken_with
-      - tests/shell/powershell/test_remoting.py::test_a_node_that_lets_no_powershell_in_says_which_entry_does
+      - tests/cli/powershell/test_remoting.py::test_a_node_of_no_cluster_can_be_spoken_with
+      - tests/cli/powershell/test_remoting.py::test_a_node_that_lets_no_powershell_in_says_which_entry_does
   - claim: The guide's lines of PowerShell are typed in such a session.
     tests:
       - tests/live/test_guide.py::test_the_guide_is_played[validate-the-cluster-configuration]
@@ -159,19 +159,19 @@ Steps for implementing live migration:
       - tests/live/test_guide.py::test_the_guide_is_played[steps-for-implementing-live-migration]
   - claim: A menu on the node installs it.
     tests:
-      - tests/shell/test_sconfig.py::test_the_feature_is_installed_after_its_question
+      - tests/cli/test_sconfig.py::test_the_feature_is_installed_after_its_question
   - claim: The menu begins by itself when an administrator logs on.
     none: Nobody logs on to a node of a lab. hvlab sconfig is its console.
   - claim: It is also there as sconfig.cmd.
     tests:
-      - tests/shell/test_sconfig.py::test_every_entry_does_something_or_says_why_not
+      - tests/cli/test_sconfig.py::test_every_entry_does_something_or_says_why_not
   - claim: Number 11 is the feature, and a few questions later it is installed.
     tests:
-      - tests/shell/test_sconfig.py::test_the_feature_is_installed_after_its_question
+      - tests/cli/test_sconfig.py::test_the_feature_is_installed_after_its_question
       - tests/live/test_guide.py::test_the_guide_is_played[steps-for-implementing-live-migration]
   - claim: The servers are made nodes of one cluster.
     tests:
-      - tests/shell/powershell/test_forming.py::test_each_is_one_request
+      - tests/cli/powershell/test_forming.py::test_each_is_one_request
       - tests/live/test_forming.py::test_an_api_is_enough_to_form_a_cluster_with_its_disks_and_vms
 
 Validate the cluster configuration:
@@ -184,16 +184,16 @@ Validate the cluster configuration:
       - tests/coordinator/validation/test_judgements.py::test_every_test_that_judges_has_something_that_spoils_it
   - claim: A wizard runs them.
     tests:
-      - tests/shell/test_validate.py::test_it_tells_what_it_does_and_what_wants_a_look
+      - tests/cli/commands/test_validate.py::test_it_tells_what_it_does_and_what_wants_a_look
   - claim: So does PowerShell.
     tests:
-      - tests/shell/powershell/test_diagnosing.py::test_the_line_of_the_guide_validates_and_answers_with_the_report
+      - tests/cli/powershell/test_diagnosing.py::test_the_line_of_the_guide_validates_and_answers_with_the_report
   - claim: The cmdlets are in a module, which the session imports.
     tests:
       - tests/live/test_guide.py::test_the_guide_is_played[validate-the-cluster-configuration]
   - claim: For that the feature must be installed where the session is.
     tests:
-      - tests/shell/powershell/test_remoting.py::test_a_session_has_the_cmdlets_that_its_node_has
+      - tests/cli/powershell/test_remoting.py::test_a_session_has_the_cmdlets_that_its_node_has
   - claim: Test-Cluster tests the servers that it is given.
     tests:
       - tests/coordinator/validation/test_running.py::test_nodes_are_validated_before_there_is_a_cluster
@@ -204,39 +204,39 @@ Validate the cluster configuration:
 Configure Cluster Shared Volumes:
   - claim: Several nodes read and write a shared volume at the same time.
     tests:
-      - tests/agent/io/disks/test_node_disks.py::test_what_one_node_writes_straight_another_reads_straight
-      - tests/agent/io/disks/test_volumes_on_san.py::test_a_direct_write_on_one_node_is_read_on_the_other
+      - tests/agent/storage/io/test_driver.py::test_what_one_node_writes_straight_another_reads_straight
+      - tests/agent/storage/csv/io/test_volumes_on_san.py::test_a_direct_write_on_one_node_is_read_on_the_other
   - claim: They come to terms about it, so that the disk stays whole.
     tests:
-      - tests/agent/io/disks/test_volume_stories.py::test_what_was_acknowledged_is_there_whatever_happened
-      - tests/lab/simulation/test_storage_seeds.py::test_seeds_keep_every_promise_about_shared_storage
+      - tests/agent/storage/csv/io/test_random_operations.py::test_what_was_acknowledged_is_there_whatever_happened
+      - tests/lab/simulation/runners/test_storage_seeds.py::test_seeds_keep_every_promise_about_shared_storage
   - claim: Every other disk of the cluster belongs to one node at a time.
     tests:
-      - tests/coordinator/storage/test_disk_watch.py::test_a_disk_that_all_nodes_see_becomes_available_storage_and_has_one_owner
+      - tests/coordinator/storage/disks/test_reconciler.py::test_a_disk_that_all_nodes_see_becomes_available_storage_and_has_one_owner
       - tests/live/test_vm_disk_lab.py::test_it_migrates_fails_over_and_is_given_back_with_all_that_was_acknowledged
   - claim: A shared volume needs of its disk what other clustered disks need.
     tests:
-      - tests/coordinator/storage/test_volume_plans.py::test_only_a_clustered_disk_becomes_a_shared_volume
+      - tests/coordinator/storage/volumes/test_plans.py::test_only_a_clustered_disk_becomes_a_shared_volume
   - claim: All shared volumes are below one folder, ClusterStorage.
     tests:
-      - tests/coordinator/storage/test_volume_plans.py::test_a_volume_is_on_every_node_under_the_same_name_and_epoch
-      - tests/agent/io/disks/test_volume_files.py::test_the_folder_of_a_volume_says_what_it_is
+      - tests/coordinator/storage/volumes/test_plans.py::test_a_volume_is_on_every_node_under_the_same_name_and_epoch
+      - tests/agent/storage/csv/io/test_volume_files.py::test_the_folder_of_a_volume_says_what_it_is
   - claim: New VMs should have their files there.
     tests:
-      - tests/coordinator/storage/test_volume_choice.py::test_it_is_the_volume_with_the_most_room_and_of_equals_the_first
+      - tests/coordinator/storage/volumes/test_placement.py::test_it_is_the_volume_with_the_most_room_and_of_equals_the_first
   - claim: The nodes should have been validated before.
     tests:
       - tests/live/test_guide.py::test_the_guide_is_played[validate-the-cluster-configuration]
   - claim: When the network of the shared volumes is in trouble, another one takes over.
     tests:
       - tests/coordinator/networks/test_network_watch.py::test_traffic_of_the_cluster_moves_to_another_network_while_one_is_down
-      - tests/agent/io/disks/test_node_disks.py::test_another_network_carries_the_volume_when_one_fails
+      - tests/agent/storage/io/test_driver.py::test_another_network_carries_the_volume_when_one_fails
   - claim: They are enabled once for a cluster.
     tests:
-      - tests/coordinator/storage/test_volume_plans.py::test_shared_volumes_are_enabled_once_and_the_second_time_is_harmless
+      - tests/coordinator/storage/volumes/test_plans.py::test_shared_volumes_are_enabled_once_and_the_second_time_is_harmless
   - claim: That counts for all of its nodes.
     tests:
-      - tests/coordinator/storage/test_volume_plans.py::test_a_volume_is_on_every_node_under_the_same_name_and_epoch
+      - tests/coordinator/storage/volumes/test_plans.py::test_a_volume_is_on_every_node_under_the_same_name_and_epoch
   - claim: A session that has the module goes on, a new one imports it again.
     tests:
       - tests/live/test_guide.py::test_the_guide_is_played[configure-cluster-shared-volumes]
@@ -247,10 +247,10 @@ Configure Cluster Shared Volumes:
       - tests/live/test_guide.py::test_the_guide_is_played[configure-cluster-shared-volumes]
   - claim: In the snap-in one chooses the cluster first, if it is not shown.
     tests:
-      - tests/shell/powershell/test_looking.py::test_what_there_is_not_is_told_in_a_sentence
+      - tests/cli/powershell/test_looking.py::test_what_there_is_not_is_told_in_a_sentence
   - claim: And enables them there.
     tests:
-      - tests/shell/test_storage.py::test_enabling_shared_volumes_sets_the_property_of_the_field
+      - tests/cli/commands/test_storage.py::test_enabling_shared_volumes_sets_the_property_of_the_field
   - claim: Before that one accepts terms.
     none: They are the maker's, and hvlab has none.
   - claim: To add a disk one chooses from those that are available.
@@ -261,16 +261,16 @@ Configure Cluster Shared Volumes:
       - tests/live/test_guide.py::test_the_guide_is_played[configure-cluster-shared-volumes]
   - claim: The folder is the same on all nodes.
     tests:
-      - tests/coordinator/storage/test_volume_plans.py::test_a_volume_is_on_every_node_under_the_same_name_and_epoch
+      - tests/coordinator/storage/volumes/test_plans.py::test_a_volume_is_on_every_node_under_the_same_name_and_epoch
   - claim: It can be renamed.
     tests:
-      - tests/coordinator/storage/test_volume_plans.py::test_the_folder_of_all_volumes_is_renamed_before_vms_have_files_there
+      - tests/coordinator/storage/volumes/test_plans.py::test_the_folder_of_all_volumes_is_renamed_before_vms_have_files_there
   - claim: Each volume has a folder of its own in it.
     tests:
-      - tests/agent/io/disks/test_volume_files.py::test_the_folder_of_a_volume_says_what_it_is
+      - tests/agent/storage/csv/io/test_volume_files.py::test_the_folder_of_a_volume_says_what_it_is
   - claim: The volumes are listed.
     tests:
-      - tests/shell/test_storage.py::test_volumes_are_listed_and_shown_with_how_each_node_reaches_them
+      - tests/cli/commands/test_storage.py::test_volumes_are_listed_and_shown_with_how_each_node_reaches_them
 
 Set up a virtual machine for live migration:
   - claim: To migrate, a VM has to be created, on shared storage, and highly available.
@@ -279,7 +279,7 @@ Set up a virtual machine for live migration:
       - tests/coordinator/storage/test_high_availability.py::test_to_move_it_is_refused_with_one_sentence
   - claim: Its files should be below ClusterStorage from the beginning.
     tests:
-      - tests/coordinator/storage/test_volume_choice.py::test_it_is_the_volume_with_the_most_room_and_of_equals_the_first
+      - tests/coordinator/storage/volumes/test_placement.py::test_it_is_the_volume_with_the_most_room_and_of_equals_the_first
 
 Configure cluster networks for live migration:
   - claim: Networks are ready for live migration without anybody's doing.
@@ -291,7 +291,7 @@ Configure cluster networks for live migration:
       - tests/coordinator/networks/test_networks.py::test_an_order_that_was_set_is_kept_and_what_is_excluded_is_left_out
   - claim: And put them into an order, in which a private network should be first.
     tests:
-      - tests/shell/test_networks.py::test_order_sets_what_is_named
+      - tests/cli/commands/test_networks.py::test_order_sets_what_is_named
       - tests/coordinator/networks/test_network_plans.py::test_warnings_name_a_gateway_a_lone_network_and_role_0
   - claim: Without a choice, networks without a default gateway come first.
     tests:
@@ -301,14 +301,14 @@ Configure cluster networks for live migration:
       - tests/coordinator/networks/test_networks.py::test_the_default_order_has_each_network_of_the_cluster_once_and_csv_last
   - claim: A migration tries the networks in their order.
     tests:
-      - tests/agent/io/test_connecting.py::test_streams_stay_on_the_first_network_unless_they_are_to_be_striped
+      - tests/agent/migration/io/test_dialer.py::test_streams_stay_on_the_first_network_unless_they_are_to_be_striped
   - claim: If one does not lead to the target the next is tried.
     tests:
-      - tests/agent/io/test_connecting.py::test_the_next_network_carries_all_where_the_first_is_dead
+      - tests/agent/migration/io/test_dialer.py::test_the_next_network_carries_all_where_the_first_is_dead
       - tests/live/test_relay_lab.py::test_a_migration_takes_as_long_as_its_network_says_and_another_one_while_that_is_cut
   - claim: Until one does, or none is left.
     tests:
-      - tests/agent/io/test_connecting.py::test_where_nobody_answers_every_network_is_named
+      - tests/agent/migration/io/test_dialer.py::test_where_nobody_answers_every_network_is_named
   - claim: The choice counts for all VMs, also if it is made for one.
     tests:
       - tests/coordinator/networks/test_network_plans.py::test_one_order_counts_for_the_next_migration_of_any_vm
@@ -319,8 +319,8 @@ Configure cluster networks for live migration:
 Initiate a live migration:
   - claim: The snap-in or PowerShell begins one.
     tests:
-      - tests/shell/test_commands.py::test_migrate_is_followed_to_its_end_and_prints_the_record
-      - tests/shell/powershell/test_moving.py::test_both_lines_of_the_guide_run_as_printed
+      - tests/cli/test_commands.py::test_migrate_is_followed_to_its_end_and_prints_the_record
+      - tests/cli/powershell/test_moving.py::test_both_lines_of_the_guide_run_as_printed
   - claim: With enough nodes several VMs migrate at once.
     tests: &at_once
       - tests/live/test_guide.py::test_the_guide_is_played[initiate-a-live-migration]
@@ -346,18 +346,18 @@ Initiate a live migration:
       - tests/test_scenarios.py::test_the_scenario_ends_as_it_promises[a-migration-waits-for-a-busy-node]
   - claim: And on the memory that the VM uses.
     tests:
-      - tests/lab/bench/test_emulated.py::test_an_idle_guest_takes_its_memory_by_the_wire
+      - tests/lab/bench/migration/test_emulated.py::test_an_idle_guest_takes_its_memory_by_the_wire
       - tests/agent/forecast/test_prediction.py::test_zero_pages_and_compression_shorten_it
   - claim: A session that does not have the module yet imports it first.
     tests:
       - tests/live/test_guide.py::test_the_guide_is_played[initiate-a-live-migration]
   - claim: One line of PowerShell moves a VM, by the names of its cluster, its group and the target.
     tests:
-      - tests/shell/powershell/test_moving.py::test_both_lines_of_the_guide_run_as_printed
+      - tests/cli/powershell/test_moving.py::test_both_lines_of_the_guide_run_as_printed
       - tests/live/test_guide.py::test_the_guide_is_played[initiate-a-live-migration]
   - claim: In the snap-in one finds the VM under its node.
     tests:
-      - tests/shell/powershell/test_looking.py::test_an_object_in_the_pipeline_says_of_what
+      - tests/cli/powershell/test_looking.py::test_an_object_in_the_pipeline_says_of_what
   - claim: And chooses the node that it is to go to.
     tests:
       - tests/live/test_cli.py::test_a_migration_and_a_drain_move_a_working_vm

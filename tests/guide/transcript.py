@@ -16,11 +16,11 @@ from dataclasses import dataclass
 
 import rich.console
 
-from shell.io.client import Client
-from shell.io.desk import run
-from shell.io.session import LiveSession
-from shell.powershell.conversing import converse
-from shell.session import Call, Complete
+from cli.io.client import Client
+from cli.io.runner import run
+from cli.io.session import LiveSession
+from cli.powershell.conversing import converse
+from cli.session import Call, Complete
 from tests.live.cli import ROOT, WITHIN_S, Cli
 
 PARTS = re.compile(r"^## ([^\n]+)$|^```console\n(.*?)^```$", re.MULTILINE | re.DOTALL)

@@ -15,8 +15,8 @@ from lab.home import (
     update_record,
     write_record,
 )
-from lab.procfs import boot_id
-from lab.procfs import stat as process_stat
+from lab.process.procfs import boot_id
+from lab.process.procfs import stat as process_stat
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from lab.home import LabRecord
-from lab.procfs import machine_memory_bytes, runs
+from lab.process.procfs import machine_memory_bytes, runs
 from protocol.names import PAGE_BYTES
 from tests.live.cli import Cli
 

@@ -11,12 +11,12 @@ from typing import Any
 
 import uvloop
 
+from cli.errors import DONE, ShellError
+from cli.io.runner import LiveDesk, invoke
 from lab.__main__ import program
 from lab.commands.labs import find_api
 from lab.errors import LabError
 from lab.home import Home
-from shell.errors import DONE, ShellError
-from shell.io.desk import LiveDesk, invoke
 
 ROOT = Path(__file__).parent.parent.parent
 WITHIN_S = 120.0

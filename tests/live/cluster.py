@@ -5,8 +5,8 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 
 from lab.cluster import Cluster, running, topology_of
+from lab.deploy.launch import Programs
 from lab.home import Home
-from lab.launching import Programs
 
 DELAY_S = 0.25
 THRESHOLD = 5

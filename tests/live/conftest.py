@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
+from cli.errors import DONE
 from lab.home import Home
 from lab.netns import records
-from lab.nursery import nursery
-from shell.errors import DONE
+from lab.process.fork_server import nursery
 from tests.live.bad_lab import TOPOLOGY, Bad
 
 

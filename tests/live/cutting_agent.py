@@ -7,8 +7,8 @@ import sys
 from collections.abc import Callable
 
 from agent.__main__ import main
-from agent.io.outgoing import Source
-from agent.io.outgoing_here import Outgoing
+from agent.migration.io.source import Source
+from agent.migration.io.source_context import Outgoing
 from protocol.messages import RoundRecord
 
 CUT_AT_PAGES = 2000

@@ -3,10 +3,10 @@
 import sys
 
 from agent.__main__ import main
-from agent.io.outgoing import Source
-from agent.io.tracker import DirtyTracker
-from agent.io.vm import VmWorker
-from agent.runs import Runs, runs_from_numbers
+from agent.memory.io.dirty_tracker import DirtyTracker
+from agent.memory.page_runs import Runs, runs_from_numbers
+from agent.migration.io.source import Source
+from agent.vm.io.worker_handle import VmWorker
 
 
 class Dropping:

@@ -3,11 +3,11 @@
 import sys
 
 from agent.__main__ import main
-from agent.io.outgoing import Source
-from agent.io.sparing import SparingTracker
-from agent.io.tracker import DirtyTracker
-from agent.io.vm import VmWorker
-from agent.runs import Runs, all_pages, minus
+from agent.memory.io.dirty_tracker import DirtyTracker
+from agent.memory.io.hot_page_tracker import SparingTracker
+from agent.memory.page_runs import Runs, all_pages, minus
+from agent.migration.io.source import Source
+from agent.vm.io.worker_handle import VmWorker
 
 
 class ForgetfulTracker(SparingTracker):

@@ -8,10 +8,10 @@ from typing import Self
 import numpy as np
 
 from agent.guests import PAGE_WORDS, Pages
-from agent.io.control import WorkerState
+from agent.vm.io.control_block import WorkerState
 from lab.cluster import Cluster, until
-from lab.evidence import Witness, workers
-from lab.procfs import runs, send
+from lab.process.procfs import runs, send
+from lab.recording.worker_probe import Witness, workers
 
 
 class Frozen:

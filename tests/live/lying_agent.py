@@ -8,11 +8,11 @@ import numpy as np
 
 from agent.__main__ import main
 from agent.actions import Connect, SendRound
-from agent.batches import HEADER_BYTES, Kind, encode
-from agent.io.connecting import Streams
-from agent.io.outgoing import Source
-from agent.io.outgoing_here import Outgoing
-from agent.runs import all_pages, runs_from_numbers
+from agent.memory.page_runs import all_pages, runs_from_numbers
+from agent.migration.io.dialer import Streams
+from agent.migration.io.source import Source
+from agent.migration.io.source_context import Outgoing
+from agent.migration.stream.batches import HEADER_BYTES, Kind, encode
 from protocol.messages import OpenStorage
 from protocol.names import PAGE_BYTES, AttemptId, Epoch, VmName
 from tests.fuzz.lies import bomb

@@ -5,12 +5,12 @@ waits for it, and once more while the target pulls what it lacks.
 import socket
 import sys
 
-from agent import pulls
 from agent.__main__ import main
-from agent.io.outgoing import Source
-from agent.io.page_server import PageServer
-from agent.pull_words import OpenPull
-from agent.runs import Pages
+from agent.memory.page_runs import Pages
+from agent.migration.io.source import Source
+from agent.migration.postcopy import wire
+from agent.migration.postcopy.events import OpenPull
+from agent.migration.postcopy.io.page_server import PageServer
 
 CUT_AT_PAGES = 256
 
@@ -29,9 +29,9 @@ def cut_twice(server: PageServer) -> None:
 
     def send_or_cut(
         sock: socket.socket,
-        kind: pulls.Kind,
+        kind: wire.Kind,
         numbers: Pages,
-        payload: pulls.Content = pulls.NOTHING,
+        payload: wire.Content = wire.NOTHING,
     ) -> None:
         if waits and waits[0](kind, server):
             del waits[0]
@@ -41,12 +41,12 @@ def cut_twice(server: PageServer) -> None:
     server._send_batch = send_or_cut  # type: ignore[method-assign]
 
 
-def is_late(kind: pulls.Kind, _: PageServer) -> bool:
-    return kind is pulls.Kind.LATE
+def is_late(kind: wire.Kind, _: PageServer) -> bool:
+    return kind is wire.Kind.LATE
 
 
-def is_much(kind: pulls.Kind, server: PageServer) -> bool:
-    return kind is pulls.Kind.PAGES and server._sent >= CUT_AT_PAGES
+def is_much(kind: wire.Kind, server: PageServer) -> bool:
+    return kind is wire.Kind.PAGES and server._sent >= CUT_AT_PAGES
 
 
 if __name__ == "__main__":

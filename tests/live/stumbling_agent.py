@@ -3,9 +3,9 @@
 import sys
 
 from agent.__main__ import main
-from agent.io.outgoing import Source
-from agent.io.tracker import DirtyTracker
-from agent.io.vm import VmWorker
+from agent.memory.io.dirty_tracker import DirtyTracker
+from agent.migration.io.source import Source
+from agent.vm.io.worker_handle import VmWorker
 from tests.live.dropping_agent import Dropping
 
 

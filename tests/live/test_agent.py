@@ -11,11 +11,11 @@ import psutil
 import pytest
 
 from lab.cluster import ANY_PORT, topology_of
-from lab.evidence import pss_bytes
+from lab.deploy.launch import Programs
+from lab.deploy.supervisor import start_lab, stop_lab
 from lab.home import Home
-from lab.launching import Programs
-from lab.processes import start_lab, stop_lab
-from lab.procfs import family
+from lab.process.procfs import family
+from lab.recording.worker_probe import pss_bytes
 from tests.live.cluster import live_cluster
 
 PSS_MAX_BYTES = 60 << 20

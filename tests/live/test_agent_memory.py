@@ -7,8 +7,8 @@ from pathlib import Path
 
 from lab.bench.probe import Probe, resident
 from lab.cluster import Cluster, Data, until
-from lab.launching import Programs
-from lab.procfs import Process
+from lab.deploy.launch import Programs
+from lab.process.procfs import Process
 from tests.live.cluster import live_cluster
 
 MIB = 1 << 20

@@ -10,10 +10,10 @@ from urllib.parse import urlsplit
 
 import pytest
 
+from cli.errors import FAILED
 from protocol.codec import FRAME_BYTES_MAX, LENGTH, encode, encode_frame
 from protocol.messages import Ping
 from protocol.names import ClusterId, Term
-from shell.errors import FAILED
 from tests.live.bad_lab import ANSWERED_WITHIN_S, Bad, short
 from tests.live.cli import ROOT, WITHIN_S
 

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from lab.procfs import machine_memory_bytes
-from shell.errors import DONE, FAILED, NO_API, OFF
+from cli.errors import DONE, FAILED, NO_API, OFF
+from lab.process.procfs import machine_memory_bytes
 from tests.live.bad_lab import MACHINE_BYTES, Bad, one_sentence, short
 
 # ---- topologies

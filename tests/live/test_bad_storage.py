@@ -10,10 +10,10 @@ from typing import Any
 
 import pytest
 
-from agent.volumes.extents import BLOCK_BYTES
-from agent.volumes.journal import RECORD, SLOT, Frame, unpacked
-from agent.volumes.layout import SUPERBLOCK_PLACES, read_superblock
-from shell.errors import DONE, FAILED, OFF
+from agent.storage.csvfs.extents import BLOCK_BYTES
+from agent.storage.csvfs.journal import RECORD, SLOT, Frame, unpacked
+from agent.storage.csvfs.layout import SUPERBLOCK_PLACES, read_superblock
+from cli.errors import DONE, FAILED, OFF
 from tests.live.bad_lab import Bad, one_sentence, short
 from tests.live.cli import ROOT, WITHIN_S
 

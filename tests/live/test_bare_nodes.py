@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
+from cli.errors import Declined
 from lab.cluster import Data, running, topology_of, until
+from lab.deploy.supervisor import kill_node, restart_node
 from lab.home import Home
-from lab.processes import kill_node, restart_node
-from shell.errors import Declined
 
 WHERE = "/nodes/node1/installation"
 

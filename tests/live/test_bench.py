@@ -4,9 +4,9 @@ import signal
 import subprocess
 from pathlib import Path
 
+from cli.errors import FAILED
 from lab.home import Home
-from lab.procfs import runs
-from shell.errors import FAILED
+from lab.process.procfs import runs
 from tests.live.cli import ROOT, WITHIN_S, Cli
 
 

@@ -4,8 +4,8 @@ import signal
 import subprocess
 from pathlib import Path
 
-from lab.procfs import runs
-from shell.errors import DONE
+from cli.errors import DONE
+from lab.process.procfs import runs
 from tests.live.cli import ROOT, WITHIN_S, Cli
 
 WORDS = ("chaos", "--fabric", "loopback", "--seed", "1")

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from lab.procfs import runs
-from shell.errors import DONE, FAILED, NO_API, OFF
+from cli.errors import DONE, FAILED, NO_API, OFF
+from lab.process.procfs import runs
 from tests.live.cli import ROOT, WITHIN_S, Cli
 
 TOPOLOGY = """\

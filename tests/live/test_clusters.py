@@ -3,10 +3,10 @@
 from pathlib import Path
 from typing import Any
 
+from cli.errors import Declined
+from cli.io.client import Client
 from lab.cluster import Cluster, running, topology_of, until
 from lab.home import Home
-from shell.errors import Declined
-from shell.io.client import Client
 from tests.live.cluster import THRESHOLD
 
 SOON = {"delay_s": 0.25, "threshold": THRESHOLD}

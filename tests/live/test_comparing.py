@@ -2,10 +2,10 @@ from pathlib import Path
 
 import pytest
 
-from lab.bench import growth
-from lab.bench.comparing import Compared, compared
-from lab.bench.comparisons import Case, Comparison
 from lab.bench.loads import CALM
+from lab.bench.migration import growth
+from lab.bench.migration.comparing import Compared, compared
+from lab.bench.migration.comparisons import Case, Comparison
 
 TINY = Comparison(
     "tiny",

@@ -6,16 +6,16 @@ from pathlib import Path
 
 import aiohttp
 
-from coordinator.io.etcd import EtcdStore
+from cli.io.client import Client
 from coordinator.store.interface import Put, StaleTerm, Txn
+from coordinator.store.io.etcd import EtcdStore
 from lab.cluster import Cluster, Data, until
-from lab.deeds import freeze, thaw
-from lab.evidence import running_on
+from lab.deploy.leaders import leader, led_by
+from lab.deploy.supervisor import kill_coordinator, kill_store
+from lab.faults.process_ops import freeze, thaw
 from lab.home import CoordinatorRecord, LabRecord
-from lab.leaders import leader, led_by
-from lab.processes import kill_coordinator, kill_store
-from lab.procfs import runs
-from shell.io.client import Client
+from lab.process.procfs import runs
+from lab.recording.worker_probe import running_on
 from tests.live.cluster import live_cluster
 
 SEVERAL = "coordinators: 2\nstore: etcd\n"

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from shell.errors import DONE, FAILED
+from cli.errors import DONE, FAILED
 from tests.live.cli import Cli
 
 MB, MIB = 1_000_000, 2**20

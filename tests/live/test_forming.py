@@ -4,13 +4,13 @@ from pathlib import Path
 
 import pytest
 
+from cli.io.client import Client
 from lab.cluster import ANY_PORT
 from lab.containers.forming import form_at
+from lab.deploy.launch import Programs
+from lab.deploy.supervisor import start_lab, stop_lab
 from lab.home import Home
-from lab.launching import Programs
-from lab.processes import start_lab, stop_lab
 from lab.topology.topology import parse_topology
-from shell.io.client import Client
 
 pytestmark = pytest.mark.live
 

@@ -1,4 +1,4 @@
-"""The live migration guide from its first step to its last, typed on a lab: docs/guide.md."""
+"""The live migration guide from its first step to its last, typed on a lab: docs/tutorial/live-migration-guide.md."""
 
 from collections.abc import Iterator
 
@@ -7,7 +7,7 @@ import pytest
 from tests.guide.transcript import Terminal, Typed, fits, typed
 from tests.live.cli import ROOT, Cli
 
-TEXT = (ROOT / "docs/guide.md").read_text(encoding="utf-8")
+TEXT = (ROOT / "docs/tutorial/live-migration-guide.md").read_text(encoding="utf-8")
 LINES = list(typed(TEXT))
 SECTIONS = dict.fromkeys(one.section for one in LINES)
 

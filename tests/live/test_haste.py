@@ -8,8 +8,8 @@ import pytest
 
 from agent.events import GuestPaused
 from lab.cluster import until
-from lab.procfs import Process, family
-from protocol.io.haste import may_hasten
+from lab.process.procfs import Process, family
+from protocol.io.realtime import may_hasten
 from protocol.names import Hold, Workload
 from tests.agent.io.machine import VM, E, machines, spec_of, with_guest
 from tests.live.cluster import live_cluster

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
+from cli.errors import Declined
 from lab.cluster import Data, until
-from shell.errors import Declined
 from tests.live.cluster import live_cluster
 
 MB = 10**6

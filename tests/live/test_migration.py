@@ -2,9 +2,9 @@ import sys
 from pathlib import Path
 
 from lab.cluster import Cluster, Data, until
-from lab.evidence import open_files, running_on
+from lab.deploy.launch import Programs
 from lab.home import LabRecord
-from lab.launching import Programs
+from lab.recording.worker_probe import open_files, running_on
 from tests.live.cluster import live_cluster
 
 DROPPING = Programs(agent=(sys.executable, "-m", "tests.live.dropping_agent"))

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from lab import deeds
 from lab.cluster import Cluster, running, until
+from lab.faults import process_ops
 from lab.home import Home
 from lab.topology.topology import parse_topology
 
@@ -58,7 +58,7 @@ async def test_a_ledger_whose_files_moved_restarts_elsewhere_with_every_entry(
         assert (moved["home"], moved["node"], moved["epoch"]) == ("Volume2", "node1", 1)
 
         before = (await cluster.api.get("/vms/books"))["steps"]
-        await deeds.kill(cluster.lab, "node1", agent_only=False)
+        await process_ops.kill(cluster.lab, "node1", agent_only=False)
 
         async def look() -> bool | None:
             row = await cluster.api.get("/vms/books")

@@ -11,17 +11,17 @@ from pathlib import Path
 import pytest
 
 from lab.cluster import running, topology_of
+from lab.deploy.launch import Programs
+from lab.deploy.supervisor import kill_node, restart_node, stop_lab
 from lab.errors import LabError
 from lab.home import Home
-from lab.launching import Programs
 from lab.netns import records
 from lab.netns.entering import FOLDER, identity, inside, present, removed
 from lab.netns.fabric import Netns
 from lab.netns.making import taken_here
-from lab.nursery import ROOT
-from lab.processes import kill_node, restart_node, stop_lab
-from lab.procfs import runs
-from lab.spawning import kill, spawn
+from lab.process.fork_server import ROOT
+from lab.process.procfs import runs
+from lab.process.spawn import kill, spawn
 from lab.wires import faults as network_faults
 from tests.live.wires import WIRES, made, needs_rights, wires
 

@@ -6,12 +6,12 @@ from typing import Any
 
 import pytest
 
+from lab.deploy.supervisor import start_lab, stop_lab
+from lab.fabric.layout import USUAL_PORTS, Layout
 from lab.home import Home, LabRecord, read_record
-from lab.layout import USUAL_PORTS, Layout
 from lab.netns.entering import inside, present
 from lab.netns.fabric import Netns
-from lab.processes import start_lab, stop_lab
-from lab.procfs import runs
+from lab.process.procfs import runs
 from lab.wires.faults import cut, heal, slowed, wanted
 from tests.live.test_netns import PROGRAMS
 from tests.live.wires import connected, needs_rights, wires

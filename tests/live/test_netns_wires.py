@@ -8,8 +8,8 @@ import time
 
 import pytest
 
+from lab.fabric.layout import USUAL_PORTS
 from lab.home import Home
-from lab.layout import USUAL_PORTS
 from lab.links.impairment import Impairment
 from lab.netns import records
 from lab.netns.cuts import Cut, rules

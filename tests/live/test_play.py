@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
+from cli.errors import FAILED
 from lab.netns import records
 from lab.netns.entering import present
 from lab.netns.making import taken_here
-from lab.procfs import runs
-from shell.errors import FAILED
+from lab.process.procfs import runs
 from tests.live.cli import ROOT, WITHIN_S, Cli
 from tests.live.wires import needs_rights
 

@@ -5,12 +5,12 @@ from pathlib import Path
 
 import pytest
 
-from agent.source import DIFFERS
+from agent.migration.source import DIFFERS
+from cli.errors import Declined
 from lab.cluster import Cluster, Data, until
-from lab.evidence import running_on
-from lab.launching import Programs
-from lab.processes import kill_node
-from shell.errors import Declined
+from lab.deploy.launch import Programs
+from lab.deploy.supervisor import kill_node
+from lab.recording.worker_probe import running_on
 from tests.live.cluster import FAILOVER_S, live_cluster
 
 AFTER_ONE_ROUND = "post-copy:rounds=1"

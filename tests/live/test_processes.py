@@ -10,13 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from lab.errors import LabError, LabRunning, StartFailed, UnknownNode
-from lab.home import Home, LabRecord, locked
-from lab.keeping import Keeper, clear
-from lab.launching import Programs
-from lab.layout import Ports
-from lab.loopback import Loopback
-from lab.processes import (
+from lab.deploy.launch import Programs
+from lab.deploy.supervisor import (
     kill_coordinator,
     kill_node,
     restart_coordinator,
@@ -25,8 +20,13 @@ from lab.processes import (
     start_lab,
     stop_lab,
 )
-from lab.procfs import family, runs
-from lab.procfs import stat as process_stat
+from lab.errors import LabError, LabRunning, StartFailed, UnknownNode
+from lab.fabric.layout import Ports
+from lab.fabric.loopback import Loopback
+from lab.home import Home, LabRecord, locked
+from lab.process.procfs import family, runs
+from lab.process.procfs import stat as process_stat
+from lab.process.reaper import Keeper, clear
 from lab.topology.topology import parse_topology
 
 FAKE = str(Path(__file__).with_name("fake_program.py"))

@@ -9,13 +9,13 @@ from urllib.request import urlopen
 
 import pytest
 
-from agent.connections import WEB_PORT
+from agent.network.tcp_state import WEB_PORT
+from cli.errors import Declined
 from lab.cluster import running
 from lab.home import Home
 from lab.relay.plan import client_port
 from lab.topology.topology import parse_topology
 from protocol.processors import USUAL
-from shell.errors import Declined
 
 MIXED = """
 name: {name}

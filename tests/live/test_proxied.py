@@ -7,13 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from agent.connections import ECHO_PORT
+from agent.network.tcp_state import ECHO_PORT
 from lab.clients.clients import close, connected, keep_asking
 from lab.cluster import running
 from lab.commands.clients import ask
+from lab.deploy.launch import Programs
+from lab.deploy.supervisor import kill_node
 from lab.home import Home
-from lab.launching import Programs
-from lab.processes import kill_node
 from lab.relay.plan import client_port
 from lab.topology.topology import parse_topology
 

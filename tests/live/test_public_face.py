@@ -11,10 +11,10 @@ import pytest
 from hvlab import Lab, NotSeen, Refused
 from lab.cluster import until
 from lab.home import Home
-from lab.procfs import everybody
+from lab.process.procfs import everybody
 
 ROOT = Path(__file__).parent.parent.parent
-WHEEL_OF = ("agent", "coordinator", "hvlab", "lab", "protocol", "san", "shell")
+WHEEL_OF = ("agent", "coordinator", "hvlab", "lab", "protocol", "san", "cli")
 WITHIN_S = 180.0
 HOLDER = """
 from hvlab import Lab

@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from agent.io.fill import filled
-from agent.io.memory import VmMemory
-from lab.bench.qemu import migrated
-from lab.bench.qemu_guests import Qemu
-from lab.bench.qemu_words import MULTIFD, PLAIN, QemuLoad, QemuWay
+from agent.memory.io.guest_memory import VmMemory
+from agent.vm.io.fill import filled
+from lab.bench.qemu.driver import migrated
+from lab.bench.qemu.guests import Qemu
+from lab.bench.qemu.qmp import MULTIFD, PLAIN, QemuLoad, QemuWay
 from lab.errors import LabError
 from protocol.names import Fill
 

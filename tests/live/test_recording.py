@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from lab import deeds
 from lab.checker.finding import Verdict
 from lab.checker.judge import judged
 from lab.checker.record import Attempt, Guest, Record, read_record
 from lab.cluster import until
+from lab.faults import process_ops
 from tests.live.cluster import FAILOVER_S, live_cluster
 
 pytestmark = pytest.mark.live
@@ -51,7 +51,7 @@ async def test_a_migration_and_a_failover_are_seen_from_outside(
         moved = await cluster.ended(await cluster.migrate("vm1", "node2", "full"))
         assert moved["outcome"] == "completed"
         await until_seen_on("node2")
-        await deeds.kill(cluster.lab, "node2", agent_only=False)
+        await process_ops.kill(cluster.lab, "node2", agent_only=False)
         await cluster.online("vm1", 0, off="node2", within_s=FAILOVER_S)
         recorder.send_signal(signal.SIGINT)
         assert await recorder.wait() == 0

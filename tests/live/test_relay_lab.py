@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from lab.procfs import runs
-from shell.errors import DONE, FAILED, INCONCLUSIVE
+from cli.errors import DONE, FAILED, INCONCLUSIVE
+from lab.process.procfs import runs
 from tests.live.cli import Cli
 
 pytestmark = pytest.mark.slow

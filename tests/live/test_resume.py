@@ -3,7 +3,7 @@
 import sys
 from pathlib import Path
 
-from lab.launching import Programs
+from lab.deploy.launch import Programs
 from tests.live.cluster import live_cluster
 
 CUTTING = Programs(agent=(sys.executable, "-m", "tests.live.cutting_agent"))

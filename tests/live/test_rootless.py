@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from cli.errors import DONE
 from lab.netns.entering import present
 from lab.netns.naming import Names
 from lab.netns.records import folder, of_lab
-from shell.errors import DONE
 from tests.live.cli import Cli
 
 TOPOLOGY = """

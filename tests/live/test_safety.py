@@ -8,15 +8,15 @@ from contextlib import closing
 from pathlib import Path
 
 from lab.cluster import Cluster, again_and_again, until
-from lab.evidence import Witness, boottime, running_on, workers
-from lab.home import LabRecord
-from lab.processes import (
+from lab.deploy.supervisor import (
     kill_coordinator,
     kill_node,
     restart_coordinator,
     restart_node,
     signal_node,
 )
+from lab.home import LabRecord
+from lab.recording.worker_probe import Witness, boottime, running_on, workers
 from tests.live.cluster import FAILOVER_S, LEASE_S, live_cluster
 
 COORDINATOR_GONE_S = 2.0

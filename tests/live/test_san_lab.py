@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from lab import deeds, san_admin
 from lab.cluster import Cluster, running, until
 from lab.errors import LabError
+from lab.faults import process_ops, san_admin
 from lab.home import Home, read_record
-from lab.procfs import runs
+from lab.process.procfs import runs
 from lab.topology.topology import parse_topology
 
 pytestmark = pytest.mark.live
@@ -59,10 +59,10 @@ async def test_a_lab_has_the_volumes_of_its_file_and_each_path_can_be_cut_and_he
         await san_admin.heal(lab, other)
         await until_access(cluster, other, "direct")
 
-        await deeds.kill(lab, "san", agent_only=False)
+        await process_ops.kill(lab, "san", agent_only=False)
         with pytest.raises(LabError, match="the san does not listen"):
             await san_admin.cut(lab, other)
-        await deeds.restart(lab, "san", agent_only=False)
+        await process_ops.restart(lab, "san", agent_only=False)
         lab = cluster.lab = read_record(lab.state_dir) or lab
         await until_access(cluster, other, "direct")
         san = lab.san.process

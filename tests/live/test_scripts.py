@@ -9,10 +9,10 @@ import pytest
 
 from agent.guests import MAX_STEP_PAGES
 from lab.cluster import ANY_PORT
+from lab.fabric.layout import Fabric
 from lab.home import Home
-from lab.layout import Fabric
 from lab.netns.fabric import Netns
-from lab.scenarios.live_story import AT_END, Look
+from lab.scenarios.live.runner import AT_END, Look
 from lab.scenarios.playing import on_processes, simulated
 from lab.scenarios.standing import Standing
 from tests.live.frozen import Frozen

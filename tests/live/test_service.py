@@ -18,11 +18,11 @@ import pytest
 from lab.clients.clients import Client, close, connected, keep_asking
 from lab.cluster import Cluster, running, until
 from lab.commands.clients import ask
+from lab.deploy.launch import Programs
+from lab.deploy.supervisor import kill_node
 from lab.home import Home
-from lab.launching import Programs
 from lab.netns.entering import inside
 from lab.netns.fabric import Netns
-from lab.processes import kill_node
 from lab.topology.topology import Topology, parse_topology
 from tests.live.wires import needs_rights
 

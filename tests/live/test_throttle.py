@@ -6,10 +6,10 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from agent.io.control import WorkerState
-from agent.io.tracker import MAP
-from agent.io.vm import VmWorker
-from agent.io.worker import WorkerOrder
+from agent.memory.io.dirty_tracker import MAP
+from agent.vm.io.control_block import WorkerState
+from agent.vm.io.worker import WorkerOrder
+from agent.vm.io.worker_handle import VmWorker
 from protocol.names import Fill, Hold, VmSpec, Workload
 from tests.live.test_worker import (
     MEMORY_BYTES,

@@ -5,15 +5,15 @@ import secrets
 from pathlib import Path
 from typing import Any
 
+from cli.io.client import Client
 from lab.cluster import ANY_PORT, until
-from lab.disk_forming import add_disks
-from lab.forming import form
+from lab.deploy.form_cluster import form
+from lab.deploy.form_disks import add_disks
+from lab.deploy.launch import Programs
+from lab.deploy.leaders import leading_api
+from lab.deploy.supervisor import start_lab, stop_lab
 from lab.home import Home
-from lab.launching import Programs
-from lab.leaders import leading_api
-from lab.processes import start_lab, stop_lab
 from lab.topology.topology import parse_topology
-from shell.io.client import Client
 
 TOPOLOGY = """
 name: {name}

@@ -5,13 +5,13 @@ from pathlib import Path
 
 import pytest
 
-from lab import deeds, san_admin
 from lab.chaos.labs import recorded
 from lab.chaos.live import Judge
 from lab.chaos_storage.disks import entries_on
 from lab.checker.blocks import reads_find_the_last_write
 from lab.checker.record import Access, Record
 from lab.cluster import Cluster, running, until
+from lab.faults import process_ops, san_admin
 from lab.home import Home
 from lab.topology.topology import parse_topology
 
@@ -103,7 +103,7 @@ async def lived(cluster: Cluster) -> None:
     await cluster.ended(await cluster.migrate("sql01", "node1"))
 
     counted = (await cluster.vm("sql01"))["steps"]
-    await deeds.kill(cluster.lab, "node1", agent_only=False)
+    await process_ops.kill(cluster.lab, "node1", agent_only=False)
     vm = await cluster.online("sql01", counted, off="node1")
     assert vm["node"] == (await disk(cluster))["owner"]
 

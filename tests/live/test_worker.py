@@ -9,15 +9,15 @@ import numpy as np
 import pytest
 
 from agent.guests import Pages, check_wave
-from agent.guests.laws import LAWS
-from agent.io.control import LeasePage, WorkerState
-from agent.io.memory import VmMemory
-from agent.io.tracker import KERNEL, MAP, probe_kernel
-from agent.io.vm import VmWorker, WorkerDied
-from agent.io.warm import WarmParent
-from agent.io.worker import WorkerOrder
-from agent.runs import Runs
-from lab.procfs import stat
+from agent.guests.distributions import LAWS
+from agent.memory.io.dirty_tracker import KERNEL, MAP, probe_kernel
+from agent.memory.io.guest_memory import VmMemory
+from agent.memory.page_runs import Runs
+from agent.vm.io.control_block import LeasePage, WorkerState
+from agent.vm.io.fork_server import WarmParent
+from agent.vm.io.worker import WorkerOrder
+from agent.vm.io.worker_handle import VmWorker, WorkerDied
+from lab.process.procfs import stat
 from protocol.io.kernel import pidfd_open
 from protocol.names import Epoch, Fill, Hold, VmSpec, Workload
 

@@ -9,8 +9,8 @@ from collections.abc import Iterator
 
 import pytest
 
+from lab.fabric.layout import Layout
 from lab.home import Home
-from lab.layout import Layout
 from lab.netns.entering import inside, missing_rights
 from lab.netns.fabric import Netns
 from lab.topology.topology import Topology, parse_topology

@@ -8,7 +8,7 @@ from typing import Any, NewType
 
 from hypothesis import strategies as st
 
-from protocol.shapes import INT_MAX, INT_MIN, NUMBER_MAX
+from protocol.schema import INT_MAX, INT_MIN, NUMBER_MAX
 
 _PLAIN: dict[Any, st.SearchStrategy[Any]] = {
     int: st.integers(INT_MIN, INT_MAX),
@@ -21,7 +21,7 @@ _PLAIN: dict[Any, st.SearchStrategy[Any]] = {
 
 
 def values(hint: Any) -> st.SearchStrategy[Any]:
-    """A strategy for every type that protocol/shapes.py knows."""
+    """A strategy for every type that protocol/schema.py knows."""
     if hint in _PLAIN:
         return _PLAIN[hint]
     if isinstance(hint, NewType):

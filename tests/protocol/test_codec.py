@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from protocol import codec, shapes
+from protocol import codec, schema
 from protocol.codec import (
     FRAME_BYTES_MAX,
     MESSAGES,
@@ -32,7 +32,7 @@ from protocol.errors import (
 )
 from protocol.messages import Ping
 from protocol.names import ClusterId, Term
-from protocol.shapes import NUMBER_MAX
+from protocol.schema import NUMBER_MAX
 from tests.protocol.building import values
 
 PING = Ping(ClusterId("lab"), Term(3), 17)
@@ -129,7 +129,7 @@ def test_every_type_of_field_comes_back(tree: Tree) -> None:
         ({"height": math.nan}, "finite"),
         ({"height": math.inf}, "finite"),
         ({"name": b"oak"}, r"Tree\.name: a str is wanted, not bytes"),
-        ({"name": "x" * (shapes.STRING_CHARS_MAX + 1)}, "characters"),
+        ({"name": "x" * (schema.STRING_CHARS_MAX + 1)}, "characters"),
         ({"seal": "oak"}, "bytes is wanted"),
         ({"tall": 1}, "a bool is wanted"),
         ({"colour": "green"}, "a value of Colour"),
@@ -223,13 +223,13 @@ def test_a_hostile_frame_costs_little_memory() -> None:
 
 
 def test_a_tuple_longer_than_its_limit_is_refused_both_ways() -> None:
-    leaves = (Leaf(Metres(1)),) * shapes.ITEMS_MAX
+    leaves = (Leaf(Metres(1)),) * schema.ITEMS_MAX
     assert TREES.decode(TREES.encode(Tree(leaves=leaves))) == Tree(leaves=leaves)
 
     with pytest.raises(BadFrame, match="at most 4096 items"):
         TREES.encode(Tree(leaves=(*leaves, Leaf(Metres(1)))))
     with pytest.raises(BadFrame):
-        TREES.decode(tree_with(leaves=[[1]] * (shapes.ITEMS_MAX + 1)))
+        TREES.decode(tree_with(leaves=[[1]] * (schema.ITEMS_MAX + 1)))
 
 
 def test_no_bytes_at_all_are_a_truncation() -> None:
@@ -293,7 +293,7 @@ def test_a_message_larger_than_a_frame_is_refused_by_its_sender() -> None:
         stones: tuple[bytes, ...]
 
     bags = Registry((Bag,), version=1, oldest=1)
-    stone = bytes(shapes.BYTES_MAX)
+    stone = bytes(schema.BYTES_MAX)
 
     with pytest.raises(FrameTooBig, match="split it"):
         bags.encode(Bag((stone,) * 16))
@@ -308,7 +308,7 @@ def test_a_datagram_larger_than_a_frame_is_refused() -> None:
 @pytest.mark.parametrize("hint", [dict[str, int], list[int], int | str, object, Any])
 def test_a_type_that_cannot_travel_is_found_at_the_start(hint: Any) -> None:
     with pytest.raises(TypeError):
-        shapes.Shapes(1).of(hint)
+        schema.Shapes(1).of(hint)
 
 
 @settings(max_examples=500, deadline=None)

@@ -8,14 +8,14 @@ from functools import partial
 from ipaddress import IPv4Address
 from typing import TYPE_CHECKING, cast
 
-from agent.connections import ECHO_PORT, PORTS
-from agent.io.adapter import DATAGRAM_BYTES_MAX
+from agent.network.io.adapter import DATAGRAM_BYTES_MAX
+from agent.network.tcp_state import ECHO_PORT, PORTS
 from lab.relay.io.streams import RESET
 from lab.relay.plan import client_port
 from lab.relay.ports import Port
-from protocol.carrying import WINDOW_BYTES
 from protocol.errors import BadFrame
 from protocol.messages import Carried, Datagram, PluggedIn
+from protocol.proxy_stream import WINDOW_BYTES
 
 if TYPE_CHECKING:
     from lab.relay.io.vm_ports import Cable

@@ -8,8 +8,8 @@ from agent.forecast.prediction import Sample, predict
 from agent.policies import BUILT_IN, Another, Decision, Policy, Seen
 from protocol.errors import Refused
 from protocol.messages import Forecast, Savings, Spread, WayAhead
+from protocol.migration_options import AS_USUAL, Compress, Marking, Travel
 from protocol.names import PAGE_BYTES
-from protocol.travel import AS_USUAL, Compress, Marking, Travel
 from tests.agent.forecast.writers import SAMPLED_S, Random, windows
 
 MB = 1_000_000

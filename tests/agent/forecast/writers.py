@@ -9,8 +9,8 @@ import numpy as np
 import numpy.typing as npt
 
 from protocol.messages import Spread, Window
+from protocol.migration_options import Marking
 from protocol.names import PAGE_BYTES
-from protocol.travel import Marking
 
 SAMPLED_S = (0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0)
 Pages = npt.NDArray[np.int64]

@@ -4,9 +4,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from agent.guests import Guest, Pages, guest_of
+from agent.guests.checksummed_blocks import RECORD, unsealed
 from agent.guests.database import Database
 from agent.guests.disk_guest import DiskBroken
-from agent.guests.sealed import RECORD, unsealed
 from protocol.names import Workload
 from protocol.workload import LOG_PLACES
 from tests.agent.guests.disk_model import ModelDisk, settled

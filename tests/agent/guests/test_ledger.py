@@ -4,11 +4,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from agent.guests import Guest, Marks, Pages, RegistersLost, guest_of
+from agent.guests.checksummed_blocks import ENTRY, unsealed
 from agent.guests.disk_guest import PHASE, DiskBroken, Phase
 from agent.guests.disk_queue import RequestRefused
 from agent.guests.ledger import recorded
 from agent.guests.ledger_log import WINDOW
-from agent.guests.sealed import ENTRY, unsealed
 from protocol.names import PAGE_BYTES, Workload
 from tests.agent.guests.disk_model import ModelDisk, settled
 

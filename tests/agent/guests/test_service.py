@@ -6,10 +6,10 @@ from collections.abc import Iterator
 import numpy as np
 import pytest
 
-from agent.connections import ECHO_PORT, KEYS_PORT, WEB_PORT
 from agent.guests.pages import PAGE_WORDS, Pages
 from agent.guests.service import CONNECTIONS_PAGE, ConnectionPages, Peer, Service
 from agent.guests.workloads import RegistersLost
+from agent.network.tcp_state import ECHO_PORT, KEYS_PORT, WEB_PORT
 from protocol.names import Workload
 
 WORK = Workload("service")

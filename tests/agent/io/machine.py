@@ -9,16 +9,17 @@ from typing import Any, TypeVar
 
 from agent.actions import Connect, Reserve
 from agent.events import Connected, Event, ReserveDone, SourceConnected, VmCreated
-from agent.io.certificate import Credentials
 from agent.io.clock import boottime
-from agent.io.control import LeasePage
-from agent.io.incoming import Target
-from agent.io.kept import KeptImages
-from agent.io.outgoing import Source
-from agent.io.storage import Storage
-from agent.io.tracker import choose_tracker
-from agent.io.vms import Vms
-from agent.io.warm import WarmParent
+from agent.memory.io.dirty_tracker import choose_tracker
+from agent.memory.io.image_cache import KeptImages
+from agent.migration.io.source import Source
+from agent.migration.io.target import Target
+from agent.migration.stream.io.tls_certificate import Credentials
+from agent.vm.io.control_block import LeasePage
+from agent.vm.io.files import Storage
+from agent.vm.io.fork_server import WarmParent
+from agent.vm.io.registry import Vms
+from protocol.migration_options import Travel
 from protocol.names import (
     AttemptId,
     ClusterId,
@@ -34,7 +35,6 @@ from protocol.names import (
     VmSpec,
     Workload,
 )
-from protocol.travel import Travel
 
 Heard = TypeVar("Heard")
 

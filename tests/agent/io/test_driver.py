@@ -13,9 +13,9 @@ import pytest
 from agent.actions import Action, Tell
 from agent.config import AgentConfig
 from agent.io.driver import Driver
-from agent.io.record import StateFolder
-from agent.io.warm import WarmParent
-from lab.procfs import family, stat
+from agent.io.state_dir import StateFolder
+from agent.vm.io.fork_server import WarmParent
+from lab.process.procfs import family, stat
 from protocol.errors import NotReady
 from protocol.io.link import Link, serve_links
 from protocol.messages import (

@@ -9,8 +9,8 @@ import numpy as np
 
 from agent.policies import Another, Decision, Failed, Policy, Seen, ask
 from protocol.messages import RoundRecord
+from protocol.migration_options import AS_USUAL, Marking, Travel
 from protocol.names import PAGE_BYTES
-from protocol.travel import AS_USUAL, Marking, Travel
 
 
 @dataclass(frozen=True, slots=True)

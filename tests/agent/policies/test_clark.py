@@ -4,7 +4,7 @@ import pytest
 
 from agent.policies import Another, Seen, Stop
 from agent.policies.clark import Clark
-from protocol.travel import Travel
+from protocol.migration_options import Travel
 from tests.agent.policies.test_interface import a_round
 
 MBIT = 125_000

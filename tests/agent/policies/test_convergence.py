@@ -8,11 +8,11 @@ import pytest
 
 from agent.policies import Another, Failed, PostCopy, Seen, Stop
 from agent.policies.auto_converge import AutoConverge
+from agent.policies.basic import Downtime, PostCopyAfter, Windows2008R2
 from agent.policies.clark import Clark
 from agent.policies.ramp import Ramp
-from agent.policies.stopping import Downtime, PostCopyAfter, Windows2008R2
+from protocol.migration_options import Marking, Travel
 from protocol.names import PAGE_BYTES
-from protocol.travel import Marking, Travel
 from tests.agent.policies.dirtying import Guest, Trip, migrate
 
 R = 118e6

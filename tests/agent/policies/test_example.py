@@ -1,15 +1,15 @@
-"""The example of docs/policies.md, loaded as a node loads it and run."""
+"""The example of docs/reference/policies.md, loaded as a node loads it and run."""
 
 import re
 from pathlib import Path
 
 import pytest
 
-from agent.io.policy_files import with_plug_ins
 from agent.policies import Shelf, Stop
+from agent.policies.io.loader import with_plug_ins
 from tests.agent.policies.dirtying import Guest, migrate
 
-DOCUMENT = Path(__file__).parents[3] / "docs" / "policies.md"
+DOCUMENT = Path(__file__).parents[3] / "docs/reference/policies.md"
 
 
 @pytest.fixture

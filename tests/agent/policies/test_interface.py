@@ -4,7 +4,7 @@ import pytest
 
 from agent.policies import Seen
 from protocol.messages import RoundRecord
-from protocol.travel import Travel
+from protocol.migration_options import Travel
 
 
 def a_round(number: int, pages: int, left: int, zero: int = 0, seconds: float = 1.0) -> RoundRecord:

@@ -4,7 +4,6 @@ from typing import Any
 
 import pytest
 
-from coordinator.desk import Desk
 from coordinator.groups.failback import (
     AGAIN_S,
     BringBack,
@@ -18,6 +17,7 @@ from coordinator.groups.processors import fitted
 from coordinator.migration.attempts import Open
 from coordinator.requests import MoveGroup, SetGroup
 from coordinator.store.group_rows import GroupRow, group_key
+from coordinator.txn.context import Desk
 from protocol.names import Verify
 from protocol.processors import PROCESSORS, USUAL
 from tests.coordinator.driver import formed, with_vm

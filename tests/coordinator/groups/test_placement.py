@@ -16,9 +16,9 @@ from coordinator.groups.placement import (
     owned_bytes,
 )
 from coordinator.requests import MigrateVm, PauseNode
-from coordinator.scene import Scene
 from coordinator.store.group_rows import GroupRow, ResourceRow, Settings, group_key
 from coordinator.store.rows import vm_key
+from coordinator.txn.state import Scene
 from protocol.names import NodeName, Verify, VmName
 from tests.coordinator.driver import World, formed, with_vm
 from tests.coordinator.ground import MIB

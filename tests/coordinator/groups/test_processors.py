@@ -7,9 +7,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from coordinator.events import RequestId
+from coordinator.groups.lifecycle import LimitProcessor, TurnOn
 from coordinator.groups.ownership import FailOver
 from coordinator.groups.processors import Likeness, can_go_on, fitted, likeness
-from coordinator.groups.wishes import LimitProcessor, TurnOn
 from coordinator.migration import admission
 from coordinator.migration.drain_forecast import DrainForecast
 from coordinator.migration.estimates import check_target, placed

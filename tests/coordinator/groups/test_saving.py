@@ -5,12 +5,12 @@ from dataclasses import replace
 import pytest
 
 from coordinator.events import RequestId
-from coordinator.groups.group_orders import ConfigureResource, Relocate
+from coordinator.groups.lifecycle import LimitProcessor, Remove, TurnOff, TurnOn
+from coordinator.groups.operations import ConfigureResource, Relocate
 from coordinator.groups.ownership import FailOver, Give
 from coordinator.groups.processors import fitted
 from coordinator.groups.saving import Discard, GoOn, NotSaved, Save, TakeOffline, goes_by_file
 from coordinator.groups.stops import TakeStopped
-from coordinator.groups.wishes import LimitProcessor, Remove, TurnOff, TurnOn
 from coordinator.store.rows import VmRow, node_key
 from protocol.names import Epoch, SavedState, VolumeName
 from protocol.processors import PROCESSORS

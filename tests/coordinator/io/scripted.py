@@ -11,12 +11,12 @@ import aiohttp
 
 from coordinator.config import CoordinatorConfig, Network
 from coordinator.core import CoordinatorCore
-from coordinator.io.api import application
+from coordinator.io.api.event_stream import Feed
+from coordinator.io.api.handlers.routes import routes
+from coordinator.io.api.handlers.vms import Operations
+from coordinator.io.api.server import application
 from coordinator.io.driver import Driver, boottime
-from coordinator.io.feed import Feed
-from coordinator.io.operations import Operations
 from coordinator.io.program import serve_http
-from coordinator.io.table import routes
 from coordinator.store.interface import Store
 from lab import cluster
 from lab.simulation.store import InstantStore

@@ -1,6 +1,6 @@
 from coordinator.membership.evicting import check_delay
 from coordinator.requests import Accepted, Declined, EvictNode, JoinNode, SetProperty
-from coordinator.store.gone_rows import EvictedRow
+from coordinator.store.tombstones import EvictedRow
 from protocol.messages import Evicted
 from protocol.names import NodeName, Term
 from tests.coordinator.driver import World, formed, with_vm

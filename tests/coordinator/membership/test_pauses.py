@@ -5,12 +5,12 @@ from typing import Any
 
 import pytest
 
-from coordinator.desk import Desk
 from coordinator.events import RequestId
 from coordinator.membership.pauses import EndDrain, Pause, Resume, next_to_move, still_on
 from coordinator.migration.attempts import Abort, Close, Open, Seen
 from coordinator.migration.draining import Draining
-from coordinator.pen import Plan
+from coordinator.txn.context import Desk
+from coordinator.txn.writer import Plan
 from protocol.names import AttemptId, NodeName, Verify, VmName
 from protocol.processors import PROCESSORS, USUAL
 from tests.coordinator.ground import MIB

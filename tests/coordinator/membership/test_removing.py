@@ -6,10 +6,10 @@ import pytest
 
 from coordinator.events import RequestId
 from coordinator.membership.removing import RemoveAll
-from coordinator.pen import Draft
 from coordinator.requests import Accepted, Declined, DeleteVm, FormCluster, RemoveCluster, StopVm
 from coordinator.store.disk_rows import DiskRow, disk_key
 from coordinator.store.rows import VIEW, ViewRow
+from coordinator.txn.writer import Draft
 from protocol.disks import DiskId, DiskRole
 from protocol.messages import Evicted, WantCopy
 from protocol.names import NodeName, View, ViewNumber, VmName, VoteConfig, Witness, WitnessKind

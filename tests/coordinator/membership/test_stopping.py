@@ -3,7 +3,7 @@ from protocol.messages import StartVm
 from protocol.names import NodeName
 from tests.coordinator.driver import World, formed, with_vm
 from tests.coordinator.ground import TIMING
-from tests.coordinator.votes.test_arbitration import pair, register
+from tests.coordinator.quorum.test_arbitration import pair, register
 
 A = NodeName("a")
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from coordinator.forecast_requests import EstimateDrain
 from coordinator.migration.drain_forecast import DrainForecast
 from coordinator.requests import LimitNode
+from coordinator.requests.forecast import EstimateDrain
 from protocol.names import NodeName
 from tests.coordinator.driver import World
 from tests.coordinator.ground import A

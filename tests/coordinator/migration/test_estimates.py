@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from coordinator.forecast_requests import EstimateDrain, EstimateVm
 from coordinator.requests import Accepted, Declined, MigrateVm, PauseNode, StopVm, Unknown
+from coordinator.requests.forecast import EstimateDrain, EstimateVm
 from protocol.messages import SampleWrites
 from protocol.names import AttemptId, NodeName, Verify, VmName
 from tests.coordinator.driver import World, formed, with_vm

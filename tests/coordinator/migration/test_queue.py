@@ -3,8 +3,8 @@
 from coordinator.migration import queue
 from coordinator.requests import Declined
 from coordinator.store.queue_rows import QueuedRow, queued_key
+from protocol.migration_options import AS_USUAL
 from protocol.names import AttemptId, NodeName, Priority, Verify, VmName
-from protocol.travel import AS_USUAL
 from tests.coordinator.stage import SQL, WEB, A, B, C, D, Stage
 
 MAIL = VmName("mail01")

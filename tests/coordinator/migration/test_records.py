@@ -6,8 +6,8 @@ from coordinator.migration.attempts import Seen
 from coordinator.migration.records import goodput_bytes_per_s, merged, record_of, with_rounds
 from coordinator.store.rows import AttemptRow
 from protocol.messages import Part, RoundRecord
+from protocol.migration_options import AS_USUAL, Travel
 from protocol.names import NetworkName
-from protocol.travel import AS_USUAL, Travel
 from tests.coordinator.store.test_rows import ATTEMPT
 
 CONTRACT = {

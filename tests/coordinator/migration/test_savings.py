@@ -6,8 +6,8 @@ import pytest
 
 from coordinator.migration.savings import LOOKED_AT_PAGE_S, SOME_CHANGED, SOME_KEPT, savings
 from protocol.messages import RoundRecord, Savings
+from protocol.migration_options import Compress, Travel
 from protocol.names import PAGE_BYTES, VmName
-from protocol.travel import Compress, Travel
 from tests.coordinator.migration.told import completed
 from tests.coordinator.stage import A, B, Stage
 

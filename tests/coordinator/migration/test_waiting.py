@@ -19,6 +19,7 @@ from coordinator.requests import (
 )
 from coordinator.store.rows import AttemptRow
 from protocol.messages import Migrate, Reserve
+from protocol.migration_options import Travel
 from protocol.names import (
     AttemptId,
     Decision,
@@ -29,7 +30,6 @@ from protocol.names import (
     Verify,
 )
 from protocol.names import VmName as Vm
-from protocol.travel import Travel
 from tests.coordinator.driver import World, another, formed, with_vm
 from tests.coordinator.ground import MOVE, TIMING
 from tests.coordinator.stage import SQL, WEB, B, C, D

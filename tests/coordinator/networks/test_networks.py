@@ -8,8 +8,8 @@ from coordinator.config import Network
 from coordinator.membership.agents import Agent
 from coordinator.networks.interfaces import NetworkState
 from coordinator.networks.networks import conditions, default_order, migration_networks
-from coordinator.scene import Scene
 from coordinator.store.network_rows import with_automatic_metrics
+from coordinator.txn.state import Scene
 from protocol.messages import RouteReport
 from protocol.names import NetworkName, NodeName
 from tests.coordinator.driver import World, formed

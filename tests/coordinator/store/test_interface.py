@@ -11,7 +11,6 @@ from typing import Any
 
 import pytest
 
-from coordinator.io.sqlite import SqliteStore
 from coordinator.store.interface import (
     ROWS_MAX,
     TXN_BYTES_MAX,
@@ -26,6 +25,7 @@ from coordinator.store.interface import (
     Store,
     Txn,
 )
+from coordinator.store.io.sqlite import SqliteStore
 from lab.simulation.store import InstantStore
 from protocol.errors import StoreError
 

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from coordinator.store.book import Book
+from coordinator.store.cache import Book
 from coordinator.store.interface import pack, unpack
 from coordinator.store.move_rows import StorageMove
 from coordinator.store.network_rows import NetworkRow
@@ -23,6 +23,7 @@ from coordinator.store.rows import (
 )
 from coordinator.store.transfer_rows import Transfer
 from protocol.messages import RoundRecord
+from protocol.migration_options import Compress, Marking, Travel
 from protocol.names import (
     AttemptId,
     ClusterId,
@@ -49,7 +50,6 @@ from protocol.names import (
     Workload,
 )
 from protocol.processors import USUAL
-from protocol.travel import Compress, Marking, Travel
 from tests.coordinator.migration.told import PREDICTION
 
 NODE = NodeName("a")

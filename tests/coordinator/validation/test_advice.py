@@ -9,7 +9,7 @@ from coordinator.events import RequestId
 from coordinator.membership.properties import Configure
 from coordinator.validation.advice import advised_against
 from coordinator.validation.words import Verdict
-from lab.launching import ROLE_NUMBERS
+from lab.deploy.launch import ROLE_NUMBERS
 from lab.topology.topology import Topology, builtin
 from protocol.names import NetworkName
 from tests.coordinator.stage import Stage

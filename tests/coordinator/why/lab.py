@@ -3,9 +3,9 @@
 from collections.abc import Mapping
 from typing import Any
 
-from coordinator.io import shown
+from coordinator.io.api.schemas import from_status
 from coordinator.requests import CreateVm, MigrateVm
-from coordinator.shown.picture import Picture
+from coordinator.status.snapshot import Picture
 from coordinator.why.attempts import why_attempt
 from coordinator.why.causes import Answer
 from coordinator.why.vms import why_vm
@@ -49,11 +49,11 @@ class AskedLab:
 
     @property
     def records(self) -> list[Record]:
-        return [shown.attempt(data) for data in self.picture.attempts]
+        return [from_status.attempt(data) for data in self.picture.attempts]
 
     @property
     def log(self) -> list[Record]:
-        return [shown.event(row) for row in self.cluster.truth.range("event/")]
+        return [from_status.event(row) for row in self.cluster.truth.range("event/")]
 
     def why(self, attempt: int, **changed: Any) -> dict[str, Answer]:
         """The answers, by what they are about; `changed` fields of the record are as told."""

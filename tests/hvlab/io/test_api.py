@@ -4,7 +4,7 @@ import pytest
 
 from hvlab.errors import Inconclusive, Refused, Unreachable
 from hvlab.io.api import Api
-from tests.shell.fake_api import FakeApi, error, serving
+from tests.cli.fake_api import FakeApi, error, serving
 
 
 async def test_a_change_whose_answer_is_lost_is_not_asked_again_and_may_have_been_done() -> None:

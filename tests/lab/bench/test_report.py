@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from lab.bench.comparing import Compared, Found, as_data
-from lab.bench.comparisons import BY_NAME
-from lab.bench.goals import FORECASTS
+from lab.bench.migration.comparing import Compared, Found, as_data
+from lab.bench.migration.comparisons import BY_NAME
+from lab.bench.migration.goals import FORECASTS
 from lab.bench.moving import Measured
 from lab.bench.report import Machine, Section, Table, as_rich, brief, page, section_of, table_of
 

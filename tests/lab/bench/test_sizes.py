@@ -1,7 +1,7 @@
 import pytest
 import typer
 
-from lab.bench.migrations import Move, as_data
+from lab.bench.migration.migrations import Move, as_data
 from lab.bench.running import size_of
 
 

@@ -7,7 +7,7 @@ from lab.chaos.maker import Maker, Terms, has_quorum
 from lab.chaos.schedule import Schedule, in_groups, line_of
 from lab.chaos.seen import Move, Seen
 from lab.scenarios.history import healings
-from lab.scenarios.live_lab import why_not
+from lab.scenarios.live.lab import why_not
 from lab.scenarios.script_checks import mistake
 
 MODES = ("NodeMajority", "NodeAndDiskMajority", "NodeAndFileShareMajority", "DiskOnly")

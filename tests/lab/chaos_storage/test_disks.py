@@ -5,7 +5,7 @@ from pathlib import Path
 import numpy as np
 import xxhash
 
-from agent.guests.sealed import ENTRY, seal
+from agent.guests.checksummed_blocks import ENTRY, seal
 from lab.chaos_storage.disks import LUN_BLOCK_BYTES, entries_on
 
 ENTRY_BYTES = 4096

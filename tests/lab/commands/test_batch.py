@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from shell.errors import NO_API, OFF
+from cli.errors import NO_API, OFF
 
 ROOT = Path(__file__).parent.parent.parent.parent
 LINES = """

@@ -7,8 +7,8 @@ import junitparser
 import pytest
 from typer.testing import CliRunner
 
+from cli.errors import DONE, FAILED, INCONCLUSIVE
 from lab.__main__ import program
-from shell.errors import DONE, FAILED, INCONCLUSIVE
 
 SCRIPT = "# A guest that is stopped is gone.\n0 vm sql01 on node1\n5 stop sql01\n"
 

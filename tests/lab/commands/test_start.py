@@ -8,8 +8,8 @@ import sys
 import pytest
 import typer.main
 
+from cli.app import build
 from lab.__main__ import FAMILIES, program
-from shell.app import build
 
 SAYS_WHAT_IS_LOADED = """
 import sys, lab.__main__, shell.powershell.conversing

@@ -22,7 +22,7 @@ def test_all_topologies_that_come_with_hvlab_are_listed_with_what_they_are_for()
 def test_the_processors_are_listed_and_so_they_are_in_the_document() -> None:
     rows = json.loads(CliRunner().invoke(program(), ["topology", "processors", "--json"]).output)
     shown = CliRunner().invoke(program(), ["topology", "processors"]).output.splitlines()
-    document = (Path(__file__).parents[3] / "docs" / "topology.md").read_text()
+    document = (Path(__file__).parents[3] / "docs/reference/topology.md").read_text()
     for row, line in zip(rows, shown, strict=True):
         assert line.startswith(row["name"])
         assert line.endswith(" ".join(row["features"]))

@@ -8,10 +8,10 @@ from lab.__main__ import program
 from lab.containers.document import IMAGE, LAB, LOGGED, compose_text, document, document_at
 from lab.containers.stores import NETWORK
 from lab.containers.wires import shape_of, words
+from lab.deploy.san import lun_ids
 from lab.errors import LabError
-from lab.layout import USUAL_PORTS
+from lab.fabric.layout import USUAL_PORTS
 from lab.netns.shaping import shape
-from lab.san_launching import lun_ids
 from lab.topology.topology import builtin, builtins, load_topology, parse_topology
 
 ROOT = Path(__file__).parent.parent.parent.parent

@@ -11,13 +11,13 @@ from grafana_foundation_sdk.cog.encoder import JSONEncoder
 from grafana_foundation_sdk.cog.plugins import register_default_plugins
 from grafana_foundation_sdk.models.dashboard import Dashboard
 
-from coordinator.io.metrics import families
+from coordinator.io.api.metrics import families
 from coordinator.leadership.leading import Phase
-from coordinator.migration.conduct import Conducted
-from coordinator.migration.migrations import Travelling
-from coordinator.shown.picture import picture_of
+from coordinator.migration.machine import Travelling
+from coordinator.migration.orchestrator import Conducted
+from coordinator.status.snapshot import picture_of
 from lab.containers.document import API
-from lab.layout import USUAL_PORTS
+from lab.fabric.layout import USUAL_PORTS
 from lab.netns.naming import OPERATORS
 from tests.coordinator.stage import Stage
 

@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 import rich.console
 
+from cli.errors import DONE, FAILED, INCONCLUSIVE
 from lab.demo import checks
 from lab.demo.checks import Check, Sample
 from lab.demo.play import STEPS
 from lab.demo.report import Report, Result, as_data, exit_code
-from shell.errors import DONE, FAILED, INCONCLUSIVE
 
 Row = dict[str, Any]
 

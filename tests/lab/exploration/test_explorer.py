@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from agent import holds
+from agent.vm import holds
 from lab.exploration import acting, guests
 from lab.exploration.deviations import Budget, apply, deviations
 from lab.exploration.explorer import Explorer

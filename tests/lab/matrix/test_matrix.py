@@ -8,8 +8,8 @@ from lab.matrix.cells import CELLS, CROSSED, EMPTY, Cell
 from lab.matrix.hurts import HURTS
 from lab.matrix.moments import MACHINES, ROADS, STATES, STEPS
 from lab.matrix.playing import WELL_MAX_S, Played, Verdict, play
-from lab.simulation.faults import FAULTS
-from lab.simulation.storage_faults import STORAGE_FAULTS
+from lab.simulation.faults.catalog import FAULTS
+from lab.simulation.faults.storage import STORAGE_FAULTS
 
 OF_NODES = ("kill agent, 9 s", "kill agent, 0.3 s", "freeze agent, 5 s", "cut off, 9 s")
 OF_LEADERS = ("kill leader, 9 s", "kill leader, 0.3 s", "pause leader, 5 s", "cut off, 9 s")

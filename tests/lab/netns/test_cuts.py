@@ -1,4 +1,4 @@
-from lab.layout import USUAL_PORTS
+from lab.fabric.layout import USUAL_PORTS
 from lab.netns.cuts import Cut, Rule, healed, rules, with_cut
 from lab.netns.shaping import TCP, UDP
 

@@ -1,6 +1,6 @@
 import pytest
 
-from lab.layout import USUAL_PORTS
+from lab.fabric.layout import USUAL_PORTS
 from lab.netns.cuts import Cut
 from lab.netns.detours import detours, left_over, mark, remarks, rules
 from lab.netns.naming import Names

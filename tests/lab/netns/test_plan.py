@@ -2,7 +2,7 @@ import ipaddress
 
 import pytest
 
-from lab.layout import USUAL_PORTS
+from lab.fabric.layout import USUAL_PORTS
 from lab.netns.naming import OPERATORS, Names
 from lab.netns.plan import Plan, hosts, layout_of, plan, port_of, refusal
 from lab.topology.topology import Topology, builtin, builtins, parse_topology

@@ -1,4 +1,4 @@
-from lab.layout import USUAL_PORTS
+from lab.fabric.layout import USUAL_PORTS
 from lab.netns.shaping import (
     BURST_S_MAX,
     ETHERTYPE_ARP,

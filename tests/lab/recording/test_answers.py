@@ -1,9 +1,9 @@
 from typing import Any
 
+from cli.io.client import Client
 from lab.checker.record import Line, Networks, View
 from lab.recording.answers import Answers
 from lab.recording.file import Changes
-from shell.io.client import Client
 
 VIEW = {"number": 4, "members": ["node1"], "holds": True, "votes_index": 1}
 ANSWERS = {

@@ -13,10 +13,10 @@ from lab.checker.finding import Verdict
 from lab.checker.judge import Judgement, judged
 from lab.checker.record import Access, Line, Record, as_text, read_record
 from lab.recording.simulated import SimRecorder
-from lab.simulation import seeds, storage_seeds
-from lab.simulation.ballots import Violation
-from lab.simulation.checker import Checker
 from lab.simulation.cluster import SimCluster
+from lab.simulation.invariants.checker import Checker
+from lab.simulation.invariants.votes import Violation
+from lab.simulation.runners import seeds, storage_seeds
 from tests import drills, mutants, vote_drills
 from tests.mutants import instead
 

@@ -1,4 +1,4 @@
-from lab.layout import Ports
+from lab.fabric.layout import Ports
 from lab.links.impairment import Impairment
 from lab.netns.cuts import Cut
 from lab.relay.faults import Fault, Way, classes_of, dump, faults_of, hurts, load

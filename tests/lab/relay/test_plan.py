@@ -1,5 +1,5 @@
-from lab.layout import Ports
-from lab.loopback import lay_out
+from lab.fabric.layout import Ports
+from lab.fabric.loopback import lay_out
 from lab.relay.plan import doors, doors_of, dump, load, relayed_networks, remarks, shaped_networks
 from lab.topology.topology import builtin
 

@@ -12,9 +12,9 @@ from collections.abc import Callable, Iterable, Iterator
 import numpy as np
 import pytest
 
-from agent.connections import ECHO_PORT, PLACES
 from agent.guests.service import ConnectionPages, Service
-from agent.proxied import ProxiedClients
+from agent.network.proxy import ProxiedClients
+from agent.network.tcp_state import ECHO_PORT, PLACES
 from lab.relay.ports import Port
 from protocol.codec import encode_frame
 from protocol.framing import FrameReader

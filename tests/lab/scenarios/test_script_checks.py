@@ -5,7 +5,7 @@ import pytest
 from lab.scenarios.script import parse
 from lab.scenarios.script_checks import COMMANDS, mistake
 
-LANGUAGE = Path(__file__).parents[3] / "docs/scenarios.md"
+LANGUAGE = Path(__file__).parents[3] / "docs/reference/scenarios.md"
 
 
 @pytest.mark.parametrize(

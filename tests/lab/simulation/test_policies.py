@@ -8,7 +8,7 @@ import pytest
 
 from coordinator.requests import CancelAttempt, CreateVm, MigrateVm
 from lab.simulation.cluster import Setting, SimCluster
-from lab.simulation.faults import cut_between
+from lab.simulation.faults.catalog import cut_between
 from lab.simulation.guest import SimWorker
 from lab.simulation.operators import wave_vm
 from protocol.names import PAGE_BYTES, AttemptId, Hold, NodeName, Verify, VmName

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 import pytest
 
 from agent.events import Connected
-from agent.resume_words import Reconnected
+from agent.migration.reconnect_events import Reconnected
 from coordinator.requests import CreateVm, MigrateVm
 from lab.matrix.playing import SOURCE, TARGET, TIMING, VM
 from lab.simulation.cluster import Setting, SimCluster

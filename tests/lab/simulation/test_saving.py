@@ -19,7 +19,7 @@ from coordinator.requests import (
     StartVm,
 )
 from lab.simulation.cluster import Setting, SimCluster
-from lab.simulation.storage_seeds import ledger_vm
+from lab.simulation.runners.storage_seeds import ledger_vm
 from protocol.names import NodeName, Timing, VmName, VolumeName
 
 VMS = tuple(VmName(f"vm{number}") for number in (1, 2, 3))

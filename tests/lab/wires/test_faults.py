@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 from lab.errors import LabError, UnknownNode
+from lab.fabric.layout import Ports
+from lab.fabric.loopback import lay_out
 from lab.home import LabRecord, RelayRecord
-from lab.layout import Ports
-from lab.loopback import lay_out
 from lab.netns.cuts import Cut, with_cut
 from lab.relay.plan import doors_of, dump
 from lab.topology.topology import load_topology

@@ -1,6 +1,6 @@
 """The target under tools that are not ours: libiscsi's, and its conformance suite.
 
-Every test of the families below passes, or stands in docs/san.md with the reason for which it does
+Every test of the families below passes, or stands in docs/concepts/san.md with the reason for which it does
 not, and nothing else stands there.
 """
 
@@ -27,7 +27,7 @@ FAMILIES = (
     *("iSCSIcmdsn", "iSCSIdatasn", "iSCSIResiduals", "iSCSITMF"),
     *("MultipathIO.Simple", "MultipathIO.Reset"),
 )
-DOCS = Path(__file__).parents[3] / "docs/san.md"
+DOCS = Path(__file__).parents[3] / "docs/concepts/san.md"
 TEST = re.compile(r"^(Suite: (?P<suite>\S+)|  Test: (?P<test>\S+) \.\.\.)", re.MULTILINE)
 
 

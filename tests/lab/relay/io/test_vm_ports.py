@@ -8,9 +8,9 @@ from collections.abc import AsyncIterator
 import numpy as np
 import pytest
 
-from agent.connections import ECHO_PORT, WEB_PORT
 from agent.guests.service import ConnectionPages, Service
-from agent.io.proxied_adapter import Cable, ProxiedAdapter
+from agent.network.io.proxy_adapter import Cable, ProxiedAdapter
+from agent.network.tcp_state import ECHO_PORT, WEB_PORT
 from lab.clients import clients
 from lab.clients.datagrams import sending
 from lab.clients.words import WEB

@@ -1,0 +1,129 @@
+"""The memory of VMs that have left this node, kept within a budget until they come back."""
+
+import asyncio
+import socket
+import time
+from collections.abc import Callable
+
+import numpy as np
+
+from agent.memory.image_cache import (
+    Hashes,
+    ImagesKept,
+    KeptBudget,
+    hashes_of,
+    table_bytes,
+    table_from,
+)
+from agent.memory.io.guest_memory import VmMemory, available_bytes
+from agent.migration.stream.io.tls_asyncio import receive_into, send_all
+from protocol.errors import PeerUnreachable
+from protocol.names import VmName
+
+KEPT_PAGES = "kept-pages"
+"""The capability: a source that wants to know, and on stream 1 a target that tells."""
+
+HASHED_AT_ONCE_PAGES = 256
+TABLE_WITHIN_S = 30.0
+
+
+class KeptImages:
+    """At most `budget_bytes` of the node's memory is images, none by default. They give way to VMs
+    that need it. `told` hears what there is after each change.
+    """
+
+    def __init__(
+        self,
+        budget_bytes: int = 0,
+        node_bytes: int = 0,
+        told: Callable[[ImagesKept], None] = lambda _: None,
+    ) -> None:
+        self._budget = KeptBudget(budget_bytes, node_bytes)
+        self._images: dict[VmName, VmMemory] = {}
+        self._told = told
+
+    @property
+    def kept_bytes(self) -> int:
+        return self._budget.kept_bytes
+
+    def tell(self) -> None:
+        self._told(ImagesKept(self._budget.images))
+
+    async def keep(self, vm: VmName, memory: VmMemory, used_bytes: int) -> None:
+        """Take the memory over: it is kept beside VMs that have `used_bytes`, or given back to the
+        machine.
+        """
+        stays, gone = self._budget.keep(vm, memory.memory_bytes, used_bytes)
+        freed = [self._images.pop(name) for name in gone]
+        if stays:
+            self._images[vm] = memory
+        else:
+            freed.append(memory)
+        self.tell()
+        for one in freed:
+            await self._close(one)
+
+    def take(self, vm: VmName, memory_bytes: int) -> VmMemory | None:
+        """What is kept of this VM, if its memory still has that size; it is the caller's then."""
+        memory = self._images.get(vm)
+        if memory is None or memory.memory_bytes != memory_bytes:
+            return None
+        self._budget.let_go(vm)
+        self.tell()
+        return self._images.pop(vm)
+
+    async def drop(self, vm: VmName) -> None:
+        """The VM begins anew: nobody asks for what it was."""
+        self._budget.let_go(vm)
+        if (memory := self._images.pop(vm, None)) is not None:
+            self.tell()
+            await self._close(memory)
+
+    async def make_room(self, memory_bytes: int, used_bytes: int) -> None:
+        """Images go, the oldest first, until node and machine have so much memory beside VMs that
+        have `used_bytes`, or there are none.
+        """
+        while (oldest := self._budget.oldest()) is not None and (
+            self._budget.is_in_the_way(used_bytes + memory_bytes)
+            or available_bytes() < memory_bytes
+        ):
+            await self.drop(oldest)
+
+    async def drop_all(self) -> None:
+        for vm in list(self._images):
+            await self.drop(vm)
+
+    async def _close(self, memory: VmMemory) -> None:
+        await asyncio.to_thread(memory.close)
+
+
+def hash_image(memory: VmMemory) -> Hashes:
+    """Blocks: call it in a thread that keeps the memory."""
+    parts = []
+    for start in range(0, memory.pages, HASHED_AT_ONCE_PAGES):
+        parts.append(hashes_of(memory.array[start : start + HASHED_AT_ONCE_PAGES]))
+        time.sleep(0)  # whoever waits for the interpreter has it for a moment
+    return np.concatenate(parts)
+
+
+async def tell(sock: socket.socket, table: Hashes) -> None:
+    """The target's part: before the first batch, and once."""
+    async with asyncio.timeout(TABLE_WITHIN_S):
+        await send_all(sock, table.data.cast("B"))
+
+
+async def hear(sock: socket.socket, vm_pages: int) -> Hashes:
+    """The source's part: as many hashes as its VM has pages, and not a byte more."""
+    data = bytearray(table_bytes(vm_pages))
+    view, got = memoryview(data), 0
+    try:
+        async with asyncio.timeout(TABLE_WITHIN_S):
+            while got < len(data):
+                count = await receive_into(sock, view[got:])
+                if not count:
+                    raise PeerUnreachable("the target went away while it told what it has kept")
+                got += count
+    except (OSError, TimeoutError) as error:
+        reason = str(error) or f"it took more than {TABLE_WITHIN_S:g} s"
+        raise PeerUnreachable(f"the target did not tell what it has kept: {reason}") from error
+    return table_from(data)

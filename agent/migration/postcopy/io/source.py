@@ -1,0 +1,184 @@
+"""The source's hands in post-copy: a connection that is always made again, and who serves on it."""
+
+import asyncio
+import contextlib
+import socket
+import ssl
+import threading
+from collections.abc import Callable, Iterable, Mapping
+from functools import partial
+
+from agent.actions import Connect
+from agent.events import Event, MemoryDigested, PeerLost
+from agent.io.clock import boottime
+from agent.memory.io.dirty_tracker import why_untracked
+from agent.memory.page_runs import Runs
+from agent.migration.io import handshake
+from agent.migration.postcopy.events import PullBroke, PullJoined, PullServed
+from agent.migration.postcopy.io.final_scan import LastLook
+from agent.migration.postcopy.io.page_server import Ending, PageServer
+from agent.migration.postcopy.io.socket_options import tuned
+from agent.vm.io.instance import Vm
+from protocol.errors import ClusterError, PeerUnreachable
+from protocol.io.threads import WorkThread
+from protocol.messages import PullGreeting
+from protocol.names import NetworkName, Verify
+
+CONNECT_WITHIN_S = 3.0
+AGAIN_S = 0.1
+
+
+class Serving:
+    """One attempt's pull, from the source: connects, and connects again, until it is closed."""
+
+    def __init__(
+        self,
+        order: Connect,
+        rates: Iterable[tuple[NetworkName, int]],
+        addresses: Mapping[NetworkName, str],
+        vm: Vm,
+        feed: Callable[[Event], None],
+        spawn: Callable[..., asyncio.Task[None]],
+        trust: ssl.SSLContext | None = None,
+    ) -> None:
+        assert vm.memory is not None, "only a VM with memory is served"
+        self.attempt = order.attempt
+        self._order = order
+        self._rates = dict(rates)
+        self._addresses = addresses
+        self._trust = trust
+        self._vm = vm
+        self._feed = feed
+        self._spawn = spawn
+        self._server = PageServer(order.attempt, vm.memory, lambda: vm.is_ending)
+        self._stop = threading.Event()
+        self._first = asyncio.Event()
+        self._sock: socket.socket | None = None
+        self._why_not = "it was not tried yet"
+        self._look: asyncio.Future[Runs] | None = None
+        self._job = spawn(self._keep())
+        self.round = 0
+        """Under which number what is served is recorded."""
+
+    async def joined(self) -> None:
+        """The connection stood once; `PeerUnreachable` if it could not be made in time."""
+        try:
+            async with asyncio.timeout(CONNECT_WITHIN_S):
+                await self._first.wait()
+        except TimeoutError:
+            why = f"no connection for missing pages ({self._why_not})."
+            raise PeerUnreachable(why) from None
+
+    def tell(self) -> None:
+        """Say how it stands with the connection, to who asks only now."""
+        asyncio.get_running_loop().call_soon(self._told_now)
+
+    def _told_now(self) -> None:
+        if not self._stop.is_set():
+            attempt = self._order.attempt
+            broken = PullBroke(attempt, self._why_not)
+            self._feed(broken if self._sock is None else PullJoined(attempt))
+
+    def send_late(self, look: LastLook, thread: WorkThread) -> None:
+        """The guest is paused: say what it wrote last. It begins at once, since it may wait for it;
+        the worker lives until it has been looked at.
+        """
+        self.round = look.round
+        work = thread.run(partial(self._server.send_late, look))
+        self._vm.use(work)
+        self._vm.look = self._look = work
+        work.add_done_callback(self._looked)
+
+    def _looked(self, work: asyncio.Future[Runs]) -> None:
+        """What cannot be told is never asked for: the target hears that nobody serves it."""
+        if not work.cancelled() and work.exception() is not None and not self._stop.is_set():
+            self._spawn(self.close())
+
+    async def digest(self, verify: Verify) -> None:
+        """Of what the target will not lack, once the late pages have told which that is. Ends in
+        MemoryDigested or PeerLost.
+        """
+        if self._look is None:
+            return  # the VM is gone, of which the core hears otherwise
+        try:
+            missing = await asyncio.shield(self._look)
+        except OSError as error:
+            self._feed(PeerLost(self.attempt, why_untracked(error)))
+            return
+        if not self._vm.is_ending:
+            began_s = boottime()
+            digest = await self._vm.digest(verify, missing.to_map(self._vm.spec.pages))
+            self._feed(MemoryDigested(self.attempt, digest, boottime() - began_s))
+
+    async def close(self) -> None:
+        """End the connection; nobody reads the VM's memory afterwards."""
+        self._stop.set()
+        if self._sock is not None:
+            with contextlib.suppress(OSError):
+                self._sock.shutdown(socket.SHUT_RDWR)
+        else:
+            self._job.cancel()
+        jobs = (self._job,) if self._look is None else (self._job, self._look)
+        await asyncio.gather(*jobs, return_exceptions=True)
+
+    async def _keep(self) -> None:
+        attempt = self._order.attempt
+        while not self._stop.is_set():
+            try:
+                self._sock, rate = await self._connect()
+            except ClusterError as error:
+                self._why_not = str(error)
+                await asyncio.sleep(AGAIN_S)
+                continue
+            with self._sock:
+                self._first.set()
+                self._feed(PullJoined(attempt))
+                job = asyncio.create_task(
+                    asyncio.to_thread(self._server.serve, self._sock, self._stop, rate)
+                )
+                self._vm.use(job)
+                ending, self._why_not = await asyncio.shield(job)
+            self._sock = None
+            if self._stop.is_set():
+                return
+            if ending is Ending.COMPLETE:
+                self._feed(PullServed(attempt, self._server.record(self.round)))
+                return
+            self._feed(PullBroke(attempt, self._why_not, ending is Ending.OVER))
+            if ending is Ending.OVER:
+                return
+
+    async def _connect(self) -> tuple[socket.socket, int]:
+        """A connection, and how fast pages may travel on its network."""
+        order, failures = self._order, []
+        there = dict(order.target.endpoint.addresses)
+        for network in order.networks:
+            if network not in there or network not in self._addresses:
+                continue
+            try:
+                async with asyncio.timeout(CONNECT_WITHIN_S):
+                    sock = await self._try(network, there[network])
+                    return sock, self._rates.get(network, 0)
+            except (ClusterError, TimeoutError) as error:
+                failures.append(f"{network}: {str(error) or 'no answer in time'}")
+        raise PeerUnreachable("; ".join(failures) or "there is no network to try")
+
+    async def _try(self, network: NetworkName, address: str) -> socket.socket:
+        order = self._order
+        there = (address, order.target.endpoint.migration_port)
+        here, words = self._addresses[network], _greeting(order)
+        sock, _ = await handshake.knock(here, order.target.node, there, words, tuned, self._trust)
+        sock.setblocking(True)
+        return sock
+
+
+def _greeting(order: Connect) -> PullGreeting:
+    return PullGreeting(
+        order.cluster,
+        order.attempt,
+        order.vm,
+        order.epoch,
+        order.source_incarnation,
+        order.target.incarnation,
+        order.token,
+    )

@@ -1,0 +1,154 @@
+"""Post-copy, the source: what will be missing, and S14, in which the target asks for it.
+
+From the commit on this node never runs the guest again: its worker is ended, its disks are closed,
+and only the pages stay, until the target has them all or will never ask again.
+"""
+
+from dataclasses import replace
+
+from agent.actions import CloseAttempt, DestroyVm, SayToPeer, SetHolds, Tell
+from agent.events import PeerSaid, VmDestroyed
+from agent.migration.context import DeadlinePassed, Here, LeaderHeard, VmLost
+from agent.migration.postcopy.events import (
+    EndGuest,
+    MapDrawn,
+    NameAgain,
+    PeerLeft,
+    PullBroke,
+    PullJoined,
+    PullServed,
+    SendLate,
+    ServePages,
+    Superseded,
+)
+from agent.migration.source_progress import progress
+from agent.migration.source_states import (
+    Done,
+    Event,
+    Leaving,
+    Listing,
+    Next,
+    Pausing,
+    Serving,
+    Switch,
+    Trip,
+)
+from agent.vm.holds import held
+from protocol.messages import (
+    Ended,
+    Migrate,
+    MigrationMessage,
+    MissingNamed,
+    MissingTaken,
+    OpenStorage,
+    RoundRecord,
+    StorageOpened,
+)
+from protocol.names import Hold, Step, Verify
+
+LATE_S = 0.001
+"""A run of pages that lie apart is taken out of memory in microseconds, and there are hundreds."""
+
+
+def pause(trip: Trip, order: Migrate, here: Here, now: float) -> Next:
+    """S8, in whatever migration."""
+    hold = SetHolds(order.vm, order.epoch, held(here.holds, Hold.ATTEMPT))
+    return Pausing(Switch(trip, now, now)), (hold,)
+
+
+def listing(state: Listing, event: Event, order: Migrate, here: Here, now: float) -> Next | None:
+    """S7: what is dirty already goes out of the target's memory, and S10 is over where no other
+    node has to let go of a disk and nothing is compared, before the guest is paused. None: as in
+    every state before the consent.
+    """
+    match event:
+        case MapDrawn(_, parts):
+            named: tuple[MigrationMessage, ...] = (*parts, MissingNamed(order.attempt))
+            return state, tuple(SayToPeer(order.attempt, message) for message in named)
+        case PeerSaid(_, MissingTaken(_, pages, reason)) if not state.opening:
+            if reason:
+                return _ready(replace(state, trip=_without(state.trip, reason)), order, here, now)
+            if pages and not state.again:  # that took long, and the guest went on writing
+                return replace(state, again=True), (NameAgain(order.attempt),)
+            if here.has_files or order.verify is not Verify.OFF:
+                return _ready(state, order, here, now)
+            opens = SayToPeer(order.attempt, OpenStorage(order.attempt, order.epoch))
+            return replace(state, opening=True), (opens,)
+        case PeerSaid(_, StorageOpened()) if state.opening:
+            opened = replace(state, trip=replace(state.trip, opened=True), opening=False)
+            return _ready(opened, order, here, now)
+        case LeaderHeard() if state.ready:
+            waited_s = state.trip.waited_s + now - state.since_s
+            return pause(replace(state.trip, waited_s=waited_s), order, here, now)
+    return None
+
+
+def _ready(state: Listing, order: Migrate, here: Here, now: float) -> Next:
+    if here.linked:
+        return pause(state.trip, order, here, now)
+    return replace(state, ready=True), ()
+
+
+def _without(trip: Trip, reason: str) -> Trip:
+    """What is left travels before the switch after all, and the record says why."""
+    note = f"Not after the switch, but before it: the target says that {reason}"
+    return replace(trip, post_copy=False, stop_reason=f"{trip.stop_reason} {note}")
+
+
+def late(trip: Trip, order: Migrate) -> SendLate:
+    """S9: as many pages travel as take no longer than it takes to name them."""
+    seconds = sum(record.seconds for record in trip.rounds)
+    pages = sum(record.pages for record in trip.rounds)
+    most = int(pages / seconds * LATE_S) if seconds > 0 else 0
+    return SendLate(order.attempt, len(trip.rounds), most)
+
+
+def committed(
+    switch: Switch, ended: Ended, served: RoundRecord | None, order: Migrate, here: Here
+) -> Next:
+    """S11 is over and the VM is the target's, without all of its pages."""
+    state = Serving(ended, switch.trip)
+    if served is not None:
+        return _served(state, served, order, here)
+    trip = switch.trip
+    told = progress(order, here, Step.PULL, trip, trip.rounds[-1], parts=ended.parts)
+    return state, (EndGuest(order.vm), ServePages(order.attempt), told)
+
+
+def serve(state: Serving, event: Event, order: Migrate, here: Here, now: float) -> Next:
+    """Until the target has all, or can be known to ask no more. The guest stays where it is."""
+    match event:
+        case PullServed(_, record):
+            return _served(state, record, order, here)
+        case PullJoined():
+            return replace(state, broken_s=None), ()
+        case PullBroke(is_over=True) | Superseded() | DeadlinePassed():
+            return _leave(state, order)
+        case PullBroke():
+            if state.has_left:
+                return _leave(state, order)
+            return (state if state.broken_s is not None else replace(state, broken_s=now)), ()
+        case PeerLeft():
+            # It may be cut off from the coordinator alone: as long as it asks it is given.
+            gone = replace(state, has_left=True)
+            return (gone, ()) if state.broken_s is None else _leave(gone, order)
+        case VmLost():
+            ended = replace(state.ended, term=here.term)
+            return Done(ended), (CloseAttempt(order.attempt), Tell(ended))
+        case VmDestroyed():
+            return state, ()
+    return state, ()
+
+
+def _served(state: Serving, record: RoundRecord, order: Migrate, here: Here) -> Next:
+    trip = replace(state.trip, rounds=(*state.trip.rounds, record))
+    # What was not compared at the switch has come since, and always with a checksum.
+    proven = order.verify is not Verify.OFF
+    ended = replace(state.ended, verified=proven or None, rounds=trip.rounds)
+    state = replace(state, trip=trip, ended=ended)
+    after, actions = _leave(state, order)
+    return after, (progress(order, here, Step.PULL, trip, record), *actions)
+
+
+def _leave(state: Serving, order: Migrate) -> Next:
+    return Leaving(state.ended), (CloseAttempt(order.attempt), DestroyVm(order.vm, moved=True))

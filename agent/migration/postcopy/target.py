@@ -1,0 +1,141 @@
+"""S14, the target: the guest runs here, and what it lacks is asked for from the source.
+
+The commit is behind both: who has the VM is not in question any more. What is, is its memory. A
+source that is gone takes the missing pages along, and with them the VM, which is said.
+"""
+
+from dataclasses import replace
+from typing import TypeGuard
+
+from agent.actions import Action, Announce, CloseAttempt, DigestMemory, SetHolds, Tell
+from agent.migration.context import DeadlinePassed, Here, VmLost
+from agent.migration.postcopy.events import (
+    LateLanded,
+    LoseVm,
+    PeerLeft,
+    PullBroke,
+    PullDone,
+    PullJoined,
+    PullPages,
+)
+from agent.migration.target_states import (
+    Digesting,
+    Done,
+    Event,
+    Missing,
+    Next,
+    Opening,
+    Prepared,
+    Pull,
+    Pulling,
+    Received,
+    Receiving,
+    Resuming,
+    State,
+)
+from agent.vm.holds import released
+from protocol.messages import Ended, Part, Reserve
+from protocol.names import Epoch, Hold
+
+
+def why_not_missing(reason: str) -> str:
+    return f"Missing pages cannot be served here: {reason}"
+
+
+def awaits_late(state: Digesting | Received | Opening | Prepared) -> bool:
+    """Whether it waits for what the guest wrote after its missing pages were named."""
+    return state.missing is not None and not state.missing.has_late
+
+
+def takes_names(state: State) -> TypeGuard[Receiving | Received]:
+    """Whether pages may be named as missing: after the rounds, and again until the late ones."""
+    return isinstance(state, Receiving) or (isinstance(state, Received) and awaits_late(state))
+
+
+def compared(missing: Missing, order: Reserve) -> Next:
+    """S9: the source has the digest of all that is not missing here."""
+    digests = DigestMemory(order.attempt, order.verify)
+    return Digesting(missing), (digests,) if missing.has_late else ()
+
+
+def resuming(
+    ended: Ended, epoch: Epoch, missing: Missing | None, order: Reserve, here: Here, now: float
+) -> Next:
+    """S12: the VM is this node's. Its guest goes on at once, or when it is known which pages it
+    lacks.
+    """
+    release = SetHolds(order.vm, epoch, released(here.holds, Hold.ATTEMPT))
+    if missing is None:
+        return Resuming(ended, epoch, now), (release,)
+    state = Resuming(ended, epoch, now, Pull(missing.pages, awaits_late=not missing.has_late))
+    pulls = PullPages(order.attempt)
+    return state, (release, pulls) if missing.has_late else (pulls,)
+
+
+def _known(state: Resuming, pages: int, order: Reserve, here: Here, now: float) -> Next:
+    """S9 took longer than the commit."""
+    assert state.pull is not None
+    ended = replace(state.ended, parts=(Part("last pages", max(0.0, now - state.since_s)),))
+    pulled = replace(state.pull, left_pages=pages, awaits_late=False)
+    release = SetHolds(order.vm, state.epoch, released(here.holds, Hold.ATTEMPT))
+    return Resuming(ended, state.epoch, now, pulled), (release,)
+
+
+def resumed(state: Resuming, order: Reserve, here: Here, at_s: float) -> Next:
+    """S12 was over at `at_s`; the attempt goes on until the last page is here."""
+    parts = (*state.ended.parts, Part("resume", max(0.0, at_s - state.since_s)))
+    ended = replace(state.ended, term=here.term, parts=parts)
+    announce = Announce(order.vm, state.epoch)
+    if state.pull is not None and not state.pull.is_done:
+        return Pulling(ended, state.epoch, state.pull), (announce,)
+    after, actions = _over(ended, order)
+    return after, (announce, *actions)
+
+
+def pull(state: Resuming | Pulling, event: Event, order: Reserve, here: Here, now: float) -> Next:
+    """What happens between the commit and the last page."""
+    ended, pulled = replace(state.ended, term=here.term), state.pull
+    if isinstance(event, VmLost):
+        return _over(ended, order)
+    if pulled is None or pulled.is_done:
+        return state, ()
+    match event:
+        case LateLanded(_, pages) if isinstance(state, Resuming) and pulled.awaits_late:
+            return _known(state, pages, order, here, now)
+        case PullDone() if isinstance(state, Resuming):
+            return replace(state, pull=replace(pulled, is_done=True)), ()
+        case PullDone():
+            return _over(ended, order)
+        case PullJoined():
+            return replace(state, pull=replace(pulled, broken_s=None)), ()
+        case PullBroke(_, reason, is_over, left):
+            since_s = now if pulled.broken_s is None else pulled.broken_s
+            pulled = replace(pulled, left_pages=left, broken_s=since_s)
+            if is_over or pulled.has_left:
+                return _lose(state, pulled, reason, ended, order)
+            return replace(state, pull=pulled), ()
+        case PeerLeft(reason):
+            # It may be alive and cut off from the coordinator alone: what it still sends is good.
+            pulled = replace(pulled, has_left=True)
+            if pulled.broken_s is not None:
+                return _lose(state, pulled, reason, ended, order)
+            return replace(state, pull=pulled), ()
+        case DeadlinePassed() if pulled.broken_s is not None:
+            reason = f"it could not be reached for {here.limits.pull_grace_s:g} s."
+            return _lose(state, pulled, reason, ended, order)
+    return state, ()
+
+
+def _over(ended: Ended, order: Reserve, *actions: Action) -> Next:
+    return Done(ended), (CloseAttempt(order.attempt), *actions, Tell(ended))
+
+
+def _lose(
+    state: Resuming | Pulling, pulled: Pull, reason: str, ended: Ended, order: Reserve
+) -> Next:
+    """Nobody has the pages any more. The guest must not go on without them."""
+    why = (
+        f"The source was lost with {pulled.left_pages} pages that had not come ({reason})"
+        f" The memory of {order.vm} is gone."
+    )
+    return _over(ended, order, LoseVm(order.vm, state.epoch, why))

@@ -1,0 +1,62 @@
+"""Packing in several threads: zstd lets go of the interpreter, so every processor can help."""
+
+import collections
+import concurrent.futures
+import contextlib
+import os
+import queue
+from collections.abc import Iterator, Sequence
+
+from agent.migration.stream.compression import Packer
+from agent.migration.stream.encoding import Content
+
+THREADS_MAX = 4
+
+
+class Packers:
+    """Shared by all streams of one sender: each packs with its own thread, and helpers with it."""
+
+    def __init__(self, streams: int) -> None:
+        processors = len(os.sched_getaffinity(0))
+        self._helpers = max(0, min(THREADS_MAX, processors) - streams)
+        # Not one for each thread: a pass goes to whichever is free, and each would keep its tables.
+        self._free: queue.LifoQueue[Packer] = queue.LifoQueue()
+        for _ in range(processors):
+            self._free.put(Packer())
+        self._pool: concurrent.futures.ThreadPoolExecutor | None = None
+        if self._helpers:
+            # They end when the last reference to this pool goes, and start when first needed.
+            self._pool = concurrent.futures.ThreadPoolExecutor(self._helpers, "packing")
+
+    @property
+    def threads(self) -> int:
+        """How many can work on one batch."""
+        return self._helpers + 1
+
+    def pack(self, pieces: Sequence[Content], level: int) -> list[bytes | None]:
+        """A frame for each piece, or None where that would save next to nothing."""
+        found: list[bytes | None] = [None] * len(pieces)
+        left = collections.deque(range(len(pieces)))
+
+        def work() -> None:
+            with self._packer() as packer, contextlib.suppress(IndexError):
+                while True:
+                    place = left.popleft()
+                    found[place] = packer.pack(pieces[place], level)
+
+        jobs = []
+        if self._pool is not None:
+            jobs = [self._pool.submit(work) for _ in range(min(self._helpers, len(pieces) - 1))]
+        work()
+        for job in jobs:
+            if not job.cancel():  # one that never began has nothing left to do
+                job.result()
+        return found
+
+    @contextlib.contextmanager
+    def _packer(self) -> Iterator[Packer]:
+        packer = self._free.get()
+        try:
+            yield packer
+        finally:
+            self._free.put(packer)

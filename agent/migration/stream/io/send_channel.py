@@ -1,0 +1,310 @@
+"""One stream of a sender: its share of each round, batch after batch, in one thread at a time.
+
+Pages go straight from memory to the kernel: unseen, or summed up where they lie, if it can be told
+afterwards what the guest wrote meanwhile. Where it cannot, and where pages are packed, they are
+copied first: a sum of memory that changes would be one of pages that nobody sent.
+"""
+
+import collections
+import os
+import time
+from collections.abc import Iterator
+
+import numpy as np
+
+from agent.memory.io.mapping import is_hole
+from agent.memory.page_runs import NO_PAGES, Pages, Runs, no_runs, runs_from_numbers, without_first
+from agent.memory.page_runs import batches as split
+from agent.migration.stream import batches
+from agent.migration.stream.batches import (
+    ANSWER_BYTES,
+    BARE,
+    DECODED,
+    PAGES_MAX,
+    PIECE_PAGES,
+    STAGED_PAGES_MAX,
+    UNANSWERED_MAX,
+    Kind,
+    checksum_of,
+    decode_answer,
+    encode_sums,
+    to_send_again,
+)
+from agent.migration.stream.encoding import Content, Encoder, Packed, pages_at
+from agent.migration.stream.io.connection import Stream
+from agent.migration.stream.io.pages import (
+    PageStore,
+    gather,
+    sums_in,
+    vectors_of,
+    zeros_in,
+    zeros_of,
+)
+from agent.migration.stream.io.round import Round, Tally
+from agent.migration.stream.token_bucket import batch_pages
+from protocol.names import PAGE_BYTES, AttemptId
+
+IN_PLACE_RUN_PAGES = 16
+"""Runs that are shorter on average are gathered: a checksum of each alone costs more."""
+
+FILE_RUN_PAGES = 16
+"""Runs that are shorter on average are copied to the kernel: a call for each alone costs more."""
+
+
+class Lane:
+    """Sends its share of a round over `stream`, and keeps `tally` of it.
+
+    `packed_pages`: how many its encoder is given at once, at most.
+    """
+
+    def __init__(
+        self,
+        stream: Stream,
+        store: PageStore,
+        attempt: AttemptId,
+        *,
+        checked: bool,
+        encoder: Encoder | None,
+        packed_pages: int,
+    ) -> None:
+        self.stream = stream
+        self.tally = Tally()
+        self._array = store.array
+        # Its own: the number of one that was closed would soon be that of another file.
+        self._fd = os.dup(store.fd)
+        self._unanswered: collections.deque[Runs] = collections.deque()
+        self._attempt = attempt
+        self._checked = checked
+        self._encoder = encoder
+        self._packed_pages = packed_pages
+        self._room: Content = np.empty((0, 512), np.uint64)
+        self._wire_s = 0.0
+        self._share = no_runs()
+        self._batches = 0
+        self._marks: list[tuple[int, int]] = []
+        """Batches on the wire, and pages of the share that are done with them."""
+
+    def close(self) -> None:
+        """Once no thread is inside."""
+        self.stream.close()
+        if self._fd >= 0:
+            os.close(self._fd)
+            self._fd = -1
+
+    def begins(self, share: Runs) -> None:
+        """Before it sends its share of a round."""
+        self.tally, self._share, self._batches, self._marks = Tally(), share, 0, []
+
+    def rest(self, landed_batches: int) -> Runs:
+        """What of its share is not in the first so many batches. A page that was left is done."""
+        done = [pages for batches, pages in self._marks if batches <= landed_batches]
+        return without_first(self._share, done[-1]) if done else self._share
+
+    def send_share(self, job: Round, runs: Runs) -> None:
+        """This stream's pages of the round, and its end."""
+        began_s = time.thread_time()
+        try:
+            if self._encoder is not None:
+                self._encoder.begin(job.number)
+            done_pages = 0
+            for batch in self._batches_of(job, runs):
+                self._send_batch(job, batch)
+                done_pages += batch.pages
+                self._marks.append((self._batches, done_pages))
+            before_bytes = self.tally.wire_bytes
+            while self._unanswered:
+                self._hear_answer(job)
+            job.pace.spend(self.tally.wire_bytes - before_bytes)
+            # The round has taken its time when its last bytes have had theirs.
+            job.pace.wait(job.stop)
+            job.refuse_if_stopped()
+            self._send_header(job, Kind.END, no_runs())
+        finally:
+            self.tally.cpu_s += time.thread_time() - began_s
+
+    @property
+    def _packs(self) -> bool:
+        return self._encoder is not None and self._encoder.wants
+
+    def _batches_of(self, job: Round, runs: Runs) -> Iterator[Runs]:
+        """Each when its turn has come: whether pages are packed changes within a round."""
+        most = batch_pages(job.pace.rate_bytes_per_s, PAGE_BYTES, self._most_pages(job))
+        for batch in split(runs, most):
+            yield from split(batch, self._packed_pages) if self._packs else [batch]
+
+    def _most_pages(self, job: Round) -> int:
+        if self._encoder is not None:
+            return STAGED_PAGES_MAX
+        return PAGES_MAX if not self._checked or _sums_in_place(job) else STAGED_PAGES_MAX
+
+    def _send_batch(self, job: Round, batch: Runs) -> None:
+        waits_from_s = time.monotonic()
+        job.pace.wait(job.stop)
+        self._wire_s = time.monotonic() - waits_from_s
+        job.refuse_if_stopped()
+        runs = batch if job.ready is None else job.ready(batch)
+        self.tally.left_pages += batch.pages - runs.pages
+        if len(runs) == 0:
+            return
+        before_bytes = self.tally.wire_bytes
+        if job.zero_check and self._was_never_used(runs):
+            self._send_zeros(job, runs.numbers())
+        elif self._packs:
+            self._send_gathered(job, runs, packs=True)
+        elif not self._checked:
+            self._send_straight(job, runs)
+        elif _sums_in_place(job) and len(runs) * IN_PLACE_RUN_PAGES <= runs.pages:
+            self._send_in_place(job, runs)
+        else:
+            for part in split(runs, STAGED_PAGES_MAX):
+                self._send_gathered(job, part, packs=False)
+        sent_bytes = self.tally.wire_bytes - before_bytes
+        job.pace.spend(sent_bytes)
+        if self._encoder is not None:
+            self._encoder.sent(sent_bytes, self._wire_s)
+
+    # ---- without a look at the pages
+
+    def _was_never_used(self, runs: Runs) -> bool:
+        first, behind = int(runs.starts[0]), int(runs.ends[-1])
+        return is_hole(self._fd, first * PAGE_BYTES, (behind - first) * PAGE_BYTES)
+
+    def _send_straight(self, job: Round, runs: Runs) -> None:
+        runs = self._part_zero_pages(job, runs)
+        if len(runs) == 0:
+            return
+        self._send_header(job, Kind.PAGES, runs)
+        self._send_memory(runs)
+        self.tally.count(Kind.PAGES, runs.pages)
+
+    def _part_zero_pages(self, job: Round, runs: Runs) -> Runs:
+        """Send those that are zero now; the others are left to send."""
+        zero = zeros_in(self._array, runs) if job.zero_check else None
+        if zero is not None:
+            numbers = runs.numbers()
+            self._send_zeros(job, numbers[zero])
+            runs = runs_from_numbers(numbers[~zero])
+        if self._encoder is not None and len(runs):
+            self._encoder.passed(runs.numbers())
+        return runs
+
+    def _send_memory(self, runs: Runs) -> None:
+        began_s = time.monotonic()
+        if len(runs) * FILE_RUN_PAGES <= runs.pages:
+            for first, count in zip(runs.starts.tolist(), runs.counts.tolist(), strict=True):
+                self.stream.send_file(self._fd, first * PAGE_BYTES, count * PAGE_BYTES)
+        else:
+            self.stream.send_vectors(vectors_of(runs, self._array))
+        self._wire_s += time.monotonic() - began_s
+        self.tally.wire_bytes += runs.pages * PAGE_BYTES
+
+    # ---- with checksums of the pages where they lie
+
+    def _send_in_place(self, job: Round, runs: Runs) -> None:
+        """Sum pages up, then send them. Of a guest that writes meanwhile the target may get other
+        bytes than were summed up; it says so.
+        """
+        runs = self._part_zero_pages(job, runs)
+        if len(runs) == 0:
+            return
+        if len(self._unanswered) > UNANSWERED_MAX:
+            self._hear_answer(job)
+        self._send_header(job, Kind.SUMMED if job.is_still else Kind.LIVE, runs)
+        sums = encode_sums(sums_in(self._array, runs))
+        self._send_memory(runs)
+        self.stream.send(sums)
+        self.tally.wire_bytes += len(sums)
+        self.tally.count(Kind.SUMMED, runs.pages)
+        if not job.is_still:
+            self._unanswered.append(runs)
+
+    def _hear_answer(self, job: Round) -> None:
+        """Of pieces that did not match, what the guest wrote is left, and its neighbours are sent
+        again.
+        """
+        assert job.written is not None, "only then pages are summed up while a guest writes"
+        runs, answer = self._unanswered.popleft(), memoryview(bytearray(ANSWER_BYTES))
+        self.stream.receive_into(answer)
+        doubted = decode_answer(answer, runs.pages)
+        pieces = split(runs, PIECE_PAGES) if doubted else []
+        for piece in (pieces[number] for number in doubted):
+            again = to_send_again(piece, job.written(piece))
+            self.tally.pages -= piece.pages
+            self.tally.left_pages += piece.pages - again.pages
+            if len(again):
+                self._send_gathered(job, again, packs=False)
+
+    # ---- with a look at a copy of them
+
+    def _send_gathered(self, job: Round, runs: Runs, packs: bool) -> None:
+        if len(self._room) == 0:
+            self._room = np.empty((STAGED_PAGES_MAX, 512), np.uint64)
+        numbers = runs.numbers()
+        content = gather(self._array, numbers, self._room)
+        if job.zero_check:
+            zero = zeros_of(content)
+            if zero is not None:
+                self._send_zeros(job, numbers[zero])
+                numbers = numbers[~zero]
+                if len(numbers) == 0:
+                    return
+                runs = runs_from_numbers(numbers)
+                content = content[~zero]
+        if self._encoder is None:
+            self._send_content(job, runs, content)
+        elif not packs:
+            self._encoder.passed(numbers)
+            self._send_content(job, runs, content)
+        else:
+            parts = self._encoder.encode(numbers, content)
+            assert sum(len(part.which) for part in parts) == len(numbers), "every page, once"
+            for part in parts:
+                self._send_part(job, part, numbers, content)
+
+    def _send_part(self, job: Round, part: Packed, numbers: Pages, content: Content) -> None:
+        runs = runs_from_numbers(numbers[part.which])
+        content = pages_at(content, part.which)
+        if part.kind is Kind.PAGES:
+            self._send_content(job, runs, content)
+            return
+        assert part.kind in DECODED, "an encoder packs; what has no content is told by its pages"
+        checksum = checksum_of(content) if self._checked or part.kind is Kind.KEPT else 0
+        self._send_header(job, part.kind, runs, len(part.payload), checksum)
+        if len(part.payload):
+            self._send_payload(part.payload)
+        self.tally.count(part.kind, runs.pages)
+
+    def _send_content(self, job: Round, runs: Runs, content: Content) -> None:
+        checksum = checksum_of(content) if self._checked else 0
+        self._send_header(job, Kind.PAGES, runs, content.nbytes, checksum)
+        self._send_payload(content.data.cast("B"))
+        self.tally.count(Kind.PAGES, runs.pages)
+
+    # ---- on the wire
+
+    def _send_zeros(self, job: Round, numbers: Pages = NO_PAGES) -> None:
+        if self._encoder is not None:
+            self._encoder.zeroed(numbers)
+        self._send_header(job, Kind.ZERO, runs_from_numbers(numbers))
+        self.tally.count(Kind.ZERO, len(numbers))
+
+    def _send_payload(self, payload: bytes | memoryview) -> None:
+        began_s = time.monotonic()
+        self.stream.send(payload)
+        self._wire_s += time.monotonic() - began_s
+        self.tally.wire_bytes += len(payload)
+
+    def _send_header(
+        self, job: Round, kind: Kind, runs: Runs, payload_bytes: int = 0, checksum: int = 0
+    ) -> None:
+        data = batches.encode(
+            kind, self._attempt, job.number, runs, payload_bytes=payload_bytes, checksum=checksum
+        )
+        self.stream.send(data, more=kind in BARE or payload_bytes > 0)
+        self.tally.wire_bytes += len(data)
+        self._batches += kind is not Kind.END
+
+
+def _sums_in_place(job: Round) -> bool:
+    """Whether it can be told why pages arrived otherwise than they were summed up."""
+    return job.is_still or job.written is not None

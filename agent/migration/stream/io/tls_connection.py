@@ -1,0 +1,63 @@
+"""A stream of pages over an encrypted connection: the same promises, and one more copy."""
+
+import ctypes
+import mmap
+import os
+import select
+import socket
+
+from agent.migration.stream.io.connection import Stream, Vectors
+from agent.migration.stream.io.tls_socket import EncryptedSocket
+
+_memory_at = ctypes.pythonapi.PyMemoryView_FromMemory
+_memory_at.argtypes = (ctypes.c_void_p, ctypes.c_ssize_t, ctypes.c_int)
+_memory_at.restype = ctypes.py_object
+_WRITABLE = 0x200
+
+
+class EncryptedStream(Stream):
+    """Pages cannot leave by `sendfile`: they are encrypted from where they lie."""
+
+    def __init__(self, sock: EncryptedSocket, progress_timeout_s: float) -> None:
+        super().__init__(sock, progress_timeout_s)
+        self._encrypted = sock
+        self._file: mmap.mmap | None = None
+
+    def send_vectors(self, vectors: Vectors) -> None:
+        with self._errors():
+            self._encrypted.sendall_of(map(_piece, vectors.tolist()))
+
+    def send_file(self, fd: int, offset: int, count: int) -> None:
+        if self._file is None:  # a stream sends from one file only
+            self._file = mmap.mmap(fd, os.fstat(fd).st_size, prot=mmap.PROT_READ)
+        with memoryview(self._file) as whole, whole[offset : offset + count] as part:
+            self.send(part)
+
+    def await_bytes(self) -> None:
+        with self._errors():
+            poll = select.poll()
+            poll.register(self._sock, select.POLLIN)
+            self._encrypted.await_some(poll.poll)
+
+    def receive_vectors(self, vectors: Vectors) -> None:
+        for vector in vectors.tolist():
+            self.receive_into(_piece(vector))
+
+    def close(self) -> None:
+        super().close()
+        if self._file is not None:
+            self._file.close()
+
+
+def stream_over(sock: socket.socket, progress_timeout_s: float) -> Stream:
+    """As the connection is: in the clear, or encrypted."""
+    if isinstance(sock, EncryptedSocket):
+        return EncryptedStream(sock, progress_timeout_s)
+    return Stream(sock, progress_timeout_s)
+
+
+def _piece(vector: tuple[int, int]) -> memoryview:
+    """Memory that must stay mapped while it is used."""
+    base, count = vector
+    piece: memoryview = _memory_at(base, count, _WRITABLE)
+    return piece

@@ -1,0 +1,200 @@
+"""Carries out what validation tries on disks, over a session that nothing else uses.
+
+Keys that a validation has registered do not outlast it: if nobody goes on with it they are removed.
+Before that every write has ended. One that was not answered is ended with its session: the target
+lets the same initiator in again only when nothing of the session before is under way.
+"""
+
+import asyncio
+import contextlib
+from collections.abc import Callable, Coroutine, Sequence
+from dataclasses import dataclass
+from typing import Any, TypeVar
+
+import xxhash
+
+from agent.io.clock import boottime
+from agent.storage.errors import DiskError
+from agent.storage.events import SeenDisk
+from agent.storage.io.disk_loop import DiskLoop
+from agent.storage.iscsi.io.connection import Connection, Portal, connected
+from agent.storage.iscsi.io.single_session import LoneDisk, disks_behind
+from agent.storage.iscsi.io.targets import Account
+from agent.storage.iscsi.login import Identity, random_isid
+from agent.storage.iscsi.session_states import Patience
+from agent.validation import disk_tests
+from agent.witness.lun_register import Ask
+from protocol.disks import DiskId, validation_key
+from protocol.messages.validations import Deed, DiskLook, DiskSaid, Listing, Topic, Trial, Tried
+from protocol.names import NodeName
+
+PATIENCE = Patience(login_s=2.0, quiet_s=2.0, answer_s=2.0, command_s=5.0)
+WITHIN_S = 8.0
+IDLE_S = 20.0
+"""So long after the last deed its keys are removed, should the validation not go on."""
+
+UNSEEN = "No portal shows the disk."
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True, slots=True)
+class _Disk:
+    lone: LoneDisk
+    blocks: int
+
+
+class TrialDisks:
+    """One session to the first portal that answers; all disks behind it."""
+
+    def __init__(self, thread: DiskLoop, portals: Sequence[Portal], account: Account) -> None:
+        self._thread = thread
+        self._portals = tuple(portals)
+        self._account = account
+        self._connection: Connection | None = None
+        self._disks: dict[DiskId, _Disk] = {}
+        self._entered: set[DiskId] = set()
+        self._turn = asyncio.Lock()
+        self._turns = 0
+        self._leaving: asyncio.Task[None] | None = None
+
+    # ---- on the agent's loop
+
+    async def look(self, seen: Sequence[SeenDisk]) -> tuple[DiskLook, ...]:
+        return await self._thread.run(self._in_turn(lambda: self._look(seen)))
+
+    async def carry_out(self, node: NodeName, wanted: Sequence[Trial]) -> tuple[Tried, ...]:
+        return await self._thread.run(self._in_turn(lambda: self._carry_out(node, wanted)))
+
+    def listing(self) -> Listing:
+        """The initiator, and the portals that it knows."""
+        portals = [
+            (f"{one.host}:{one.port}", f"from {one.local_host or 'any address'}")
+            for one in self._portals
+        ]
+        who = (self._account.initiator, f"initiator of {self._account.target}")
+        return Listing(Topic.ISCSI, (who, *portals))
+
+    # ---- on the disk loop
+
+    async def _in_turn(self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
+        async with self._turn:
+            self._turns += 1
+            try:
+                return await work()
+            finally:
+                wait_s = IDLE_S if self._entered else 0.0
+                asyncio.get_running_loop().call_later(wait_s, self._left_alone, self._turns)
+
+    async def _look(self, seen: Sequence[SeenDisk]) -> tuple[DiskLook, ...]:
+        why = await self._reached()
+        return tuple([await self._looked(disk, why) for disk in seen])
+
+    async def _looked(self, seen: SeenDisk, why: str) -> DiskLook:
+        found, keys, serial = self._disks.get(seen.disk), 0, ""
+        if found is not None:
+            try:
+                async with asyncio.timeout(WITHIN_S):
+                    serial = await found.lone.carry_out(disk_tests.serial())
+                    known = await found.lone.carry_out(disk_tests.keys())
+                keys = sum(not disk_tests.is_of_validation(key) for key in known)
+            except (DiskError, TimeoutError) as error:
+                why = _sentence(error)
+        return DiskLook(
+            *(seen.disk, seen.product, serial, seen.size_bytes, seen.block_bytes),
+            *(seen.paths, seen.paths_up, seen.content, keys),
+            why or ("" if found is not None else UNSEEN),
+        )
+
+    async def _carry_out(self, node: NodeName, wanted: Sequence[Trial]) -> tuple[Tried, ...]:
+        why = await self._reached()
+        return tuple(await asyncio.gather(*(self._try(node, one, why) for one in wanted)))
+
+    async def _try(self, node: NodeName, wanted: Trial, why: str) -> Tried:
+        disk, deed = wanted.disk, wanted.deed
+        found = self._disks.get(disk)
+        if found is None:
+            return _failed(wanted, why or UNSEEN)
+        took: dict[bool, float] = {True: 0.0, False: 0.0}
+
+        def note(ask: Ask, seconds: float) -> None:
+            took[bool(ask.out)] = max(took[bool(ask.out)], seconds)
+
+        if deed is Deed.LEAVE:
+            self._entered.discard(disk)
+        else:
+            self._entered.add(disk)
+        keys = (_key(node), _key(wanted.victim))
+        talk = disk_tests.deed(deed, *keys, found.lone.block_bytes, found.blocks)
+        begun_s = boottime()
+        try:
+            async with asyncio.timeout(WITHIN_S):
+                end = await found.lone.carry_out(talk, note)
+        except (DiskError, TimeoutError) as error:
+            if isinstance(error, TimeoutError) and self._connection is not None:
+                self._connection.abort("a deed of a validation took too long")
+            return _failed(wanted, _sentence(error))
+        figures = (boottime() - begun_s, took[False], took[True])
+        return Tried(disk, deed, end.said, *figures, end.digest)
+
+    async def _reached(self) -> str:
+        """Log in if need be; why that is not possible, or nothing."""
+        if self._connection is not None and self._connection.is_up:
+            return ""
+        why = "No portal is known."
+        for portal in self._portals:
+            try:
+                async with asyncio.timeout(WITHIN_S):
+                    connection = await connected(portal, self._identity(), PATIENCE)
+                    self._connection = connection
+                    self._disks = {
+                        DiskId(unit.naa): _Disk(disk, unit.capacity.blocks)
+                        async for disk, unit in disks_behind(connection)
+                    }
+                return ""
+            except (DiskError, TimeoutError) as error:
+                why = _sentence(error)
+        return why
+
+    def _identity(self) -> Identity:
+        """Always the same for one node, so that it ends what another life has left open."""
+        account = self._account
+        isid = random_isid(xxhash.xxh64_digest(f"validation {account.initiator}".encode())[:5])
+        return Identity(account.initiator, account.target, isid, account.credentials)
+
+    # ---- its end
+
+    def _left_alone(self, turns: int) -> None:
+        """Nothing may have come after these turns."""
+        if turns == self._turns:
+            self._leaving = asyncio.get_running_loop().create_task(self.end(turns))
+
+    async def end(self, turns: int | None = None) -> None:
+        """On the disk loop: no key of a validation is left by this node, as far as it can tell."""
+        async with self._turn:
+            connection = self._connection
+            if connection is None or turns not in (None, self._turns):
+                return
+            self._connection = None
+            with contextlib.suppress(DiskError, TimeoutError):
+                async with asyncio.timeout(PATIENCE.answer_s):
+                    for disk in sorted(self._entered & self._disks.keys()):
+                        await self._disks[disk].lone.carry_out(
+                            disk_tests.deed(Deed.LEAVE, 0, 0, 0, 0)
+                        )
+                    await connection.leave()
+            self._entered.clear()
+            connection.abort("the validation is over")
+
+
+def _key(node: NodeName | None) -> int:
+    return 0 if node is None else int.from_bytes(validation_key(node), "big")
+
+
+def _failed(wanted: Trial, reason: str) -> Tried:
+    return Tried(wanted.disk, wanted.deed, DiskSaid.FAILED, reason=reason)
+
+
+def _sentence(error: Exception) -> str:
+    said = error.sentence if isinstance(error, DiskError) else f"no answer within {WITHIN_S:g} s"
+    return f"{said[:1].upper()}{said[1:]}."

@@ -1,0 +1,43 @@
+"""Files of VMs that are off, on their way out of the cluster or in: begun once, told again."""
+
+from dataclasses import dataclass
+
+from agent.storage.reports import Said
+from agent.vm.export_events import CopyFiles, FilesCopied, FilesCopying, StopCopying, TransferEvent
+from protocol.messages import CancelTransfer, TransferEnded, TransferFiles, TransferProgress
+from protocol.names import VmName
+
+Key = tuple[VmName, int]
+ENDED_MAX = 64
+"""How many ends can be told again."""
+
+
+@dataclass(slots=True)
+class Transfers:
+    """Those of one life of the node."""
+
+    running: set[Key]
+    ended: dict[Key, Said]
+
+    def told(self, order: TransferFiles | CancelTransfer) -> list[CopyFiles | StopCopying | Said]:
+        key = order.vm, order.transfer
+        if isinstance(order, CancelTransfer):
+            return [StopCopying(*key)] if key in self.running else []
+        if key in self.ended:
+            return [self.ended[key]]
+        if key in self.running:
+            return []
+        self.running.add(key)
+        return [CopyFiles(*key, order.epoch, order.spec, order.folder, order.inwards)]
+
+    def happened(self, event: TransferEvent) -> list[Said]:
+        if isinstance(event, FilesCopying):
+            fields = event.vm, event.transfer, event.copied_bytes, event.total_bytes
+            return [Said(TransferProgress, fields)]
+        assert isinstance(event, FilesCopied)
+        key = event.vm, event.transfer
+        self.running.discard(key)
+        self.ended[key] = Said(TransferEnded, (*key, event.reason))
+        if len(self.ended) > ENDED_MAX:
+            del self.ended[next(iter(self.ended))]
+        return [self.ended[key]]

@@ -1,0 +1,102 @@
+"""A folder of this machine that VMs use like a shared volume: for what stays on a node, and for
+what leaves the cluster. Its virtual disks are files that other hypervisors open, too.
+"""
+
+import asyncio
+import os
+import shutil
+import time
+import uuid
+from collections.abc import Sequence
+from pathlib import Path
+
+from agent.storage.csv.vhd import FOOTER_BYTES, footer, parse
+from protocol.errors import Refused
+from protocol.names import Epoch, VmName, VolumeName
+
+
+class LocalDisk:
+    """An open virtual disk. Each call is a thread's, so that no loop waits for a disk."""
+
+    def __init__(self, fd: int, size_bytes: int) -> None:
+        self.size_bytes = size_bytes
+        self._fd = fd
+
+    async def read_into(self, offset: int, into: memoryview) -> None:
+        """Raises `OSError` if the file has become shorter."""
+        done = 0
+        while done < len(into):
+            got = await asyncio.to_thread(os.preadv, self._fd, [into[done:]], offset + done)
+            if not got:
+                raise OSError(f"the file ends before byte {offset + len(into)}")
+            done += got
+
+    async def write(self, offset: int, buffers: Sequence[memoryview], fua: bool = False) -> None:
+        for buffer in buffers:
+            left = memoryview(buffer)
+            while left:
+                written = await asyncio.to_thread(os.pwrite, self._fd, left, offset)
+                left, offset = left[written:], offset + written
+        if fua:
+            await self.flush()
+
+    async def flush(self) -> None:
+        await asyncio.to_thread(os.fdatasync, self._fd)
+
+    async def close(self) -> None:
+        os.close(self._fd)
+
+
+class LocalFolder:
+    """What a `VhdFolder` is, below `root`. Epochs guard nothing here: only this node writes it."""
+
+    def __init__(self, root: Path) -> None:
+        self.root = root
+
+    def _at(self, path: str) -> Path:
+        return self.root / path.lstrip("/")
+
+    async def open_vhd(self, volume: VolumeName, path: str, vm: VmName, epoch: Epoch) -> LocalDisk:
+        fd = os.open(self._at(path), os.O_RDWR | os.O_CLOEXEC)
+        try:
+            size_bytes = os.fstat(fd).st_size - FOOTER_BYTES
+            if size_bytes < 0:
+                raise Refused(f"{self._at(path)} is too short to be a virtual disk.")
+            named = parse(os.pread(fd, FOOTER_BYTES, size_bytes)).size_bytes
+            if named != size_bytes:
+                raise Refused(
+                    f"{self._at(path)} holds {size_bytes} bytes, and its footer says {named}."
+                )
+        except BaseException:
+            os.close(fd)
+            raise
+        return LocalDisk(fd, size_bytes)
+
+    async def make_vhd(self, volume: VolumeName, path: str, size_bytes: int) -> None:
+        where = self._at(path)
+        where.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        fd = os.open(where, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
+        try:
+            os.pwrite(fd, footer(size_bytes, uuid.uuid4().bytes, time.time()), size_bytes)
+        finally:
+            os.close(fd)
+
+    async def read_text(self, volume: VolumeName, path: str) -> str | None:
+        where = self._at(path)
+        return where.read_text() if where.exists() else None
+
+    async def write_text(self, volume: VolumeName, path: str, text: str) -> None:
+        where = self._at(path)
+        where.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        fresh = where.with_suffix(".new")
+        fd = os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
+        try:
+            os.write(fd, text.encode())
+            os.fsync(fd)
+        finally:
+            os.close(fd)
+        fresh.replace(where)
+
+    async def remove_folder(self, volume: VolumeName, path: str) -> None:
+        if self._at(path).exists():
+            await asyncio.to_thread(shutil.rmtree, self._at(path))

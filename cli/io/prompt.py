@@ -1,0 +1,82 @@
+"""The line that a person types into: history, completion, colours."""
+
+import functools
+import os
+from collections.abc import Iterable
+from pathlib import Path
+
+from prompt_toolkit import PromptSession
+from prompt_toolkit.completion import CompleteEvent, Completer, Completion
+from prompt_toolkit.document import Document
+from prompt_toolkit.history import FileHistory, History, InMemoryHistory
+from prompt_toolkit.input import Input
+from prompt_toolkit.lexers import DynamicLexer, Lexer, PygmentsLexer
+from prompt_toolkit.output import Output
+
+from cli.errors import Interrupted
+from cli.session import Complete
+
+
+class Choices(Completer):
+    """Offers what a function says of the text before the cursor."""
+
+    def __init__(self, complete: Complete) -> None:
+        self.complete = complete
+
+    def get_completions(
+        self, document: Document, complete_event: CompleteEvent
+    ) -> Iterable[Completion]:
+        for choice in self.complete(document.text_before_cursor):
+            yield Completion(choice.text, -choice.replaces, display_meta=choice.about)
+
+
+def kept() -> History:
+    """What was typed in earlier sessions; only of this one where it cannot be kept."""
+    state = os.environ.get("XDG_STATE_HOME") or Path.home() / ".local/state"
+    file = Path(os.environ.get("HVLAB_HOME") or Path(state) / "hvlab") / "shell-history"
+    try:
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.touch(mode=0o600)
+    except OSError:
+        return InMemoryHistory()
+    return FileHistory(file)
+
+
+@functools.cache
+def coloured() -> Lexer:
+    """As PowerShell is written."""
+    from pygments.lexers.shell import PowerShellLexer  # type: ignore[import-untyped]
+
+    return PygmentsLexer(PowerShellLexer)
+
+
+class Prompt:
+    """Remembers lines from one to the next."""
+
+    def __init__(
+        self,
+        history: History | None = None,
+        *,
+        input: Input | None = None,
+        output: Output | None = None,
+    ) -> None:
+        self._session: PromptSession[str] = PromptSession(
+            history=history or kept(),
+            lexer=DynamicLexer(self._lexer),
+            complete_while_typing=False,
+            input=input,
+            output=output,
+        )
+
+    def _lexer(self) -> Lexer | None:
+        """Getting the colours ready takes longer than showing a prompt, which has none yet."""
+        return coloured() if self._session.default_buffer.text else None
+
+    async def line(self, prompt: str, complete: Complete) -> str | None:
+        """One line; None after Ctrl-D, Interrupted after Ctrl-C."""
+        try:
+            return await self._session.prompt_async(prompt, completer=Choices(complete))
+        except EOFError:
+            return None
+        except KeyboardInterrupt:
+            raise Interrupted("dropped") from None

@@ -1,0 +1,154 @@
+"""The session of a person at a terminal, or of a script behind a pipe."""
+
+import asyncio
+import contextlib
+import copy
+import json
+import signal
+import sys
+import time
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
+from pathlib import Path
+from typing import Any
+
+import rich.console
+
+from cli.errors import Interrupted
+from cli.io.client import Client
+from cli.session import Call, Complete, Renderables
+
+LOOK_EVERY_S = 0.1
+
+SHOWN_WITHIN_S = 0.2
+"""By then a prompt stands there, or nearly."""
+
+
+@contextlib.contextmanager
+def ended_by_ctrl_c() -> Iterator[None]:
+    """Inside, it ends at once what waits for the person: the loop would hear of it only later."""
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)
+    try:
+        yield
+    except KeyboardInterrupt:
+        raise Interrupted("stopped") from None
+    finally:
+        signal.signal(signal.SIGINT, before)
+
+
+class Presses:
+    """Counts Ctrl-C, and wakes whoever rests."""
+
+    def __init__(self) -> None:
+        self.count = 0
+        self.woken = asyncio.Event()
+
+    def press(self) -> None:
+        self.count += 1
+        self.woken.set()
+
+
+class LiveSession:
+    """Speaks to one API and prints on two consoles."""
+
+    def __init__(
+        self,
+        api: Client,
+        call: Call,
+        out: rich.console.Console,
+        aloud: rich.console.Console,
+        *,
+        look_every_s: float = LOOK_EVERY_S,
+    ) -> None:
+        self.api, self.call, self.out, self.aloud = api, call, out, aloud
+        self.look_every_s = look_every_s
+        self._presses: Presses | None = None
+        self._read_line: Callable[[str, Complete], Awaitable[str | None]] | None = None
+
+    def at(self, cluster: str) -> "LiveSession":
+        other = copy.copy(self)
+        other.api = self.api.of(cluster)
+        return other
+
+    def show(self, data: Any, people: Callable[[], Renderables]) -> None:
+        if self.call.as_json:
+            # Not through rich, which would wrap it at the width of the terminal.
+            self.out.file.write(json.dumps(data) + "\n")
+            self.out.file.flush()
+            return
+        for part in people():
+            self.out.print(part, markup=False, highlight=False, soft_wrap=isinstance(part, str))
+
+    def now(self) -> float:
+        return time.monotonic()
+
+    def wall(self) -> float:
+        return time.time()
+
+    async def rest(self, seconds: float | None = None) -> None:
+        seconds = self.look_every_s if seconds is None else seconds
+        if self._presses is None:
+            await asyncio.sleep(seconds)
+            return
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                await self._presses.woken.wait()
+        self._presses.woken.clear()
+
+    def read(self, file: str) -> str:
+        return Path(file).read_text()
+
+    def write(self, file: str, text: str, append: bool) -> None:
+        with Path(file).open("a" if append else "w") as opened:
+            opened.write(text)
+
+    async def typed(self, prompt: str, complete: Complete) -> str | None:
+        if not sys.stdin.isatty():
+            return sys.stdin.readline() or None
+        if self._read_line is None:
+            from cli.io.prompt import Prompt  # which other commands need not load
+
+            self._read_line = Prompt().line
+        return await self._read_line(prompt, complete)
+
+    async def asked(self, question: str) -> str | None:
+        answer = ""
+        with ended_by_ctrl_c():
+            try:
+                self.out.print(question, end=" ", markup=False, highlight=False, soft_wrap=True)
+                answer = sys.stdin.readline()
+            finally:
+                if not (answer and sys.stdin.isatty()):  # a terminal has shown what was typed
+                    self.out.print(answer.strip(), markup=False, highlight=False, soft_wrap=True)
+        return answer or None
+
+    def meanwhile(self, work: Callable[[], object]) -> None:
+        loop = asyncio.get_running_loop()
+        loop.call_later(SHOWN_WITHIN_S, loop.run_in_executor, None, work)
+
+    async def stoppable(self, work: Coroutine[Any, Any, None]) -> None:
+        loop = asyncio.get_running_loop()
+        before = signal.getsignal(signal.SIGINT)
+        task = asyncio.ensure_future(work)
+        loop.add_signal_handler(signal.SIGINT, task.cancel)
+        try:
+            await task
+        except asyncio.CancelledError:
+            if not task.cancelled():
+                raise  # the shell itself is to end
+            raise Interrupted("stopped") from None
+        finally:
+            loop.remove_signal_handler(signal.SIGINT)
+            signal.signal(signal.SIGINT, before)
+
+    @contextlib.contextmanager
+    def interrupts(self) -> Iterator[Presses]:
+        presses = self._presses = Presses()
+        loop = asyncio.get_running_loop()
+        before = signal.getsignal(signal.SIGINT)
+        loop.add_signal_handler(signal.SIGINT, presses.press)
+        try:
+            yield presses
+        finally:
+            self._presses = None
+            loop.remove_signal_handler(signal.SIGINT)
+            signal.signal(signal.SIGINT, before)

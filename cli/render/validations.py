@@ -1,0 +1,110 @@
+"""A validation as people see it: how far it is, and what it has found."""
+
+from collections.abc import Iterable
+from types import TracebackType
+from typing import Any, Self
+
+import rich.console
+import rich.progress
+
+from cli.render.tables import table
+from cli.session import Data, Renderables, Session
+from cli.times import clock
+from cli.waiting import follow
+
+TOLD = ("Failed", "Warning", "Canceled")
+"""Results whose lines are worth a look at once; the report has the others."""
+
+
+class Doing:
+    """A bar on a terminal; on a pipe a line whenever something else is being done."""
+
+    def __init__(self, console: rich.console.Console, *, silent: bool) -> None:
+        self._console, self._silent = console, silent
+        self._live = console.is_terminal and not silent
+        self._said = ""
+        self._progress = rich.progress.Progress(
+            rich.progress.BarColumn(bar_width=24),
+            rich.progress.MofNCompleteColumn(),
+            rich.progress.TimeElapsedColumn(),
+            rich.progress.TextColumn("{task.description}", markup=False),
+            console=console,
+            disable=not self._live,
+        )
+        self._task = self._progress.add_task("", total=None)
+
+    def __enter__(self) -> Self:
+        self._progress.start()
+        return self
+
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        trace: TracebackType | None,
+    ) -> None:
+        self._progress.stop()
+
+    def update(self, row: Data) -> None:
+        doing = row["doing"]
+        if self._live:
+            self._progress.update(
+                self._task, total=row["total"], completed=row["tested"], description=doing
+            )
+        elif doing not in ("", self._said) and not self._silent:
+            self._said = doing
+            self._console.print(doing, markup=False, highlight=False, soft_wrap=True)
+
+
+async def validated(session: Session, body: Data) -> Data:
+    """Begin one and wait for its end; Ctrl-C cancels it."""
+    begun = await session.api.post("/validations", body)
+    where = f"/validations/{begun['validation']}"
+    with Doing(session.aloud, silent=session.call.as_json) as doing:
+
+        def is_over(row: Data) -> bool:
+            doing.update(row)
+            return bool(row["state"] != "Running")
+
+        what = f"validation {begun['validation']}"
+        return await follow(session, where, is_over, f"{where}/cancel", what)
+
+
+def board(row: Data) -> Renderables:
+    """The summary, and all that wants a look."""
+    seconds = (row["ended_at"] or row["begun_at"]) - row["begun_at"]
+    cells = [
+        [one["category"], one["result"], *_counts(row["tests"], one["category"])]
+        for one in row["categories"]
+    ]
+    headings = ("category", "result", ">passed", ">warnings", ">failed", ">not run")
+    said = [
+        f"{test['result']}: {test['name']}: {line['text']}"
+        for test in row["tests"]
+        for line in test["lines"]
+        if line["result"] in TOLD
+    ]
+    head = f"{', '.join(row['nodes'])}, {row['tested']} tests in {seconds:.1f} s"
+    return [table(head, headings, cells), *said, f"{row['result']}: {row['sentence']}"]
+
+
+def _counts(tests: Iterable[Data], category: str) -> list[str]:
+    found = [test["result"] for test in tests if test["category"] == category]
+    passed, warned, failed = (found.count(one) for one in ("Success", "Warning", "Failed"))
+    return [str(n) for n in (passed, warned, failed, len(found) - passed - warned - failed)]
+
+
+def catalogue(rows: list[Data]) -> Any:
+    cells = [[row["category"], row["name"], row["description"]] for row in rows]
+    return table("Tests", ("category", "test", "what it looks at"), cells)
+
+
+def history(rows: list[Data]) -> Any:
+    cells = [
+        [
+            *(str(row["validation"]), clock(row["begun_at"]), ", ".join(row["nodes"])),
+            *(row["result"] or row["state"], row["report"]),
+        ]
+        for row in rows
+    ]
+    return table("Validations", (">number", "begun", "nodes", "result", "report"), cells)

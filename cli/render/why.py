@@ -1,0 +1,48 @@
+"""Answers to the question why, as lines for people."""
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from cli.render.units import seconds
+from cli.session import Renderables
+from cli.times import clock
+
+Row = Mapping[str, Any]
+
+SMALL = 0.01
+"""Causes of a smaller share are told of together."""
+
+INDENT = " " * 17
+
+
+def reasons(data: Row) -> Renderables:
+    """What it is, then each answer with its causes, the weightiest first."""
+    parts = [data["sentence"]]
+    parts += ["\n".join(answer(one)) for one in data["answers"]]
+    return ["\n\n".join(parts)]
+
+
+def answer(row: Row) -> Iterator[str]:
+    yield row["sentence"]
+    small = [one for one in row["causes"] if one["share"] is not None and one["share"] < SMALL]
+    for cause in row["causes"]:
+        if cause not in small:
+            yield from _cause(cause)
+    if small:
+        together = seconds(sum(one["seconds"] for one in small))
+        yield f"{'':>5}  {together:>8}  went by with what took less than 1 % each."
+    for words in row["unrecorded"]:
+        yield f"  {words}"
+
+
+def _cause(cause: Row) -> Iterator[str]:
+    if cause["share"] is None:
+        yield f"  {cause['sentence']}"
+    else:
+        share = f"{cause['share'] * 100:.0f} %"
+        yield f"{share:>5}  {seconds(cause['seconds']):>8}  {cause['sentence']}"
+    indent = INDENT if cause["share"] is not None else "    "
+    for one in cause["evidence"]:
+        at = "" if one["at"] is None else f"{clock(one['at'])} "
+        event = "" if one["event"] is None else f" ({one['event']})"
+        yield f"{indent}{at}{one['text']}{event}"

@@ -1,0 +1,167 @@
+"""Turns what operators ask into plans."""
+
+from dataclasses import dataclass
+
+from coordinator.events import RequestId
+from coordinator.groups.lifecycle import Create, LimitProcessor, Remove, TurnOff, TurnOn
+from coordinator.groups.operations import (
+    ConfigureGroup,
+    ConfigureResource,
+    FailOnPurpose,
+    Relocate,
+    hashable,
+)
+from coordinator.groups.saving import Discard, Save, TakeOffline
+from coordinator.membership.evicting import Evict
+from coordinator.membership.forming import Form, Join
+from coordinator.membership.installations import Install
+from coordinator.membership.pauses import Pause, Resume
+from coordinator.membership.properties import Configure
+from coordinator.membership.removing import RemoveAll
+from coordinator.membership.stopping import Start, Stop
+from coordinator.migration.attempts import Abort, Open
+from coordinator.migration.estimates import Estimate
+from coordinator.migration.limiting import SetLimit
+from coordinator.networks.network_plans import ChangeNetwork, OrderMigration
+from coordinator.quorum.force import NotForced
+from coordinator.quorum.reconfigure import ChangeQuorum, Weigh
+from coordinator.requests import (
+    CancelAttempt,
+    CreateVm,
+    Declined,
+    DeleteVm,
+    DiscardState,
+    EstimateDrain,
+    EstimateVm,
+    EvictNode,
+    FailResource,
+    ForceQuorum,
+    FormCluster,
+    JoinNode,
+    LimitNode,
+    MigrateVm,
+    MoveGroup,
+    PauseNode,
+    RemoveCluster,
+    Request,
+    ResumeNode,
+    SaveVm,
+    SetCompatible,
+    SetGroup,
+    SetInstallation,
+    SetMigrationNetworks,
+    SetNetwork,
+    SetProperties,
+    SetProperty,
+    SetQuorum,
+    SetResource,
+    SetWeight,
+    StartNode,
+    StartVm,
+    StopGroup,
+    StopNode,
+    StopVm,
+)
+from coordinator.storage.dispatch import storage_plan
+from coordinator.txn.state import Scene
+from coordinator.txn.writer import Plan
+from coordinator.validation.running import validation_plan
+
+CANCELLED = "an operator cancelled it"
+
+
+def plan_for(request: RequestId, body: Request) -> Plan:
+    """The one transaction that does what is asked, or says why not."""
+    match body:
+        case FormCluster():
+            return Form(request, body)
+        case RemoveCluster():
+            return RemoveAll(request)
+        case JoinNode(node, force):
+            return Join(request, node, force)
+        case SetInstallation():
+            return Install(request, body)
+        case MigrateVm(vm, target, policy, verify, travel, priority):
+            return Open(request, vm, target, policy, verify, travel, priority)
+        case EstimateVm() | EstimateDrain():
+            return Estimate(request, body)
+        case CancelAttempt(attempt):
+            return Abort(attempt, CANCELLED, cancelled=True, request=request)
+        case PauseNode(node, drain):
+            return Pause(request, node, drain)
+        case ResumeNode(node):
+            return Resume(request, node)
+        case SetProperty(name, value):
+            return Configure(request, ((name, value),))
+        case SetProperties(settings):
+            return Configure(request, settings)
+        case EvictNode(node):
+            return Evict(request, node)
+        case StopNode(node):
+            return Stop(request, node)
+        case StartNode(node):
+            return Start(request, node)
+        case SetNetwork():
+            return ChangeNetwork(request, body)
+        case SetMigrationNetworks():
+            return OrderMigration(request, body)
+        case SetQuorum():
+            return ChangeQuorum(request, body)
+        case SetWeight():
+            return Weigh(request, body)
+        case LimitNode(node, rate):
+            return SetLimit(request, node, rate)
+        case ForceQuorum():
+            return NotForced(request)
+        case SetGroup(group, settings):
+            return ConfigureGroup(request, group, hashable(settings))
+        case SetResource(resource, settings):
+            return ConfigureResource(request, resource, hashable(settings))
+        case MoveGroup(group, node):
+            return Relocate(request, group, node)
+        case FailResource(resource):
+            return FailOnPurpose(request, resource)
+        case _:
+            return (
+                _of_vm(request, body)
+                or validation_plan(request, body)
+                or storage_plan(request, body)
+                or NotYet(request)
+            )
+
+
+def _of_vm(request: RequestId, body: Request) -> Plan | None:
+    """What becomes of one VM, but for migrations; None for what is about something else."""
+    match body:
+        case CreateVm():
+            return Create(request, body)
+        case DeleteVm(vm):
+            return Remove(request, vm)
+        case StartVm(vm):
+            return TurnOn(request, vm)
+        case StopVm(vm):
+            return TurnOff(request, vm)
+        case SaveVm(vm):
+            return Save(request, vm)
+        case DiscardState(vm):
+            return Discard(request, vm)
+        case StopGroup(vm):
+            return TakeOffline(request, vm)
+        case SetCompatible(vm, compatible):
+            return LimitProcessor(request, vm, compatible)
+        case _:
+            return None
+
+
+def asker_of(plan: Plan) -> RequestId | None:
+    """Who waits for the plan's answer, if anybody does."""
+    request: RequestId | None = getattr(plan, "request", None)
+    return request
+
+
+@dataclass(frozen=True, slots=True)
+class NotYet:
+    request: RequestId
+
+    def draft(self, scene: Scene) -> Declined:
+        return Declined(501, "not-yet", "This version cannot do that yet.")

@@ -1,0 +1,254 @@
+"""What operators wish of VMs: create, delete, start, stop. Each is one transaction or a refusal."""
+
+from dataclasses import dataclass, replace
+
+from coordinator.eventlog import entries, storage
+from coordinator.events import RequestId
+from coordinator.groups import processors
+from coordinator.groups.ownership import (
+    cleaning_up,
+    given,
+    group_puts,
+    place_for,
+    seated,
+    without_place,
+)
+from coordinator.groups.placement import free_bytes
+from coordinator.groups.restarting import fresh
+from coordinator.migration import admission
+from coordinator.networks.vm_addresses import with_address
+from coordinator.requests import CreateVm, Declined
+from coordinator.storage.vm import delete_cleanup, disk_plans, files, requirements
+from coordinator.storage.volumes.placement import proposed
+from coordinator.store.disk_rows import disk_key
+from coordinator.store.group_rows import GroupRow, group_key
+from coordinator.store.rows import VIEW, VmRow, node_key, vm_key
+from coordinator.store.tombstones import DeletedRow, deleted_key
+from coordinator.txn.state import Scene
+from coordinator.txn.writer import Draft
+from protocol.names import Epoch, VmName
+
+
+def no_cluster() -> Declined:
+    sentence = "There is no cluster yet: form one first."
+    return Declined(409, "no-cluster", sentence)
+
+
+def wished(group: GroupRow) -> GroupRow:
+    """A start or a stop sets PersistentState by itself; what was set before is over."""
+    kept = tuple(pair for pair in group.settings if pair[0] != "PersistentState")
+    return replace(group, settings=kept)
+
+
+def _group_keys(scene: Scene, vm: VmName) -> tuple[str, ...]:
+    return (group_key(vm),) if vm in scene.book.groups else ()
+
+
+@dataclass(frozen=True, slots=True)
+class Create:
+    """A VM with its group and two resources, started at once if asked for."""
+
+    request: RequestId
+    body: CreateVm
+
+    def draft(self, scene: Scene) -> Draft | Declined:
+        body = self.body
+        if scene.book.cluster is None:
+            return no_cluster()
+        if refusal := admission.check_vm_name(body.vm):
+            return refusal
+        if body.vm in scene.book.vms:
+            sentence = f"A VM {body.vm!r} exists already: choose another name."
+            return Declined(409, "vm-exists", sentence)
+        if refusal := admission.check_spec(scene, body.spec) or files.check_place(body):
+            return refusal
+        spec = with_address(scene, body.spec)
+        if isinstance(spec, Declined):
+            return spec
+        body = replace(body, spec=spec)
+        if body.disk:
+            return self._on_disk(scene, body)
+        spec = body.spec if body.local else proposed(scene, body.spec)
+        if isinstance(spec, Declined):
+            return spec
+        body = replace(body, spec=spec)
+        node = admission.node_for_new_vm(scene, body)
+        if isinstance(node, Declined):
+            return node
+        earlier = scene.book.deleted.get(body.vm)
+        if earlier is not None and (refusal := delete_cleanup.check_gone(scene, earlier)):
+            return refusal
+        # Nodes refuse epochs that they have seen, also those of a VM that had the name before.
+        epoch = Epoch(0) if earlier is None else earlier.epoch
+        row = VmRow(body.vm, body.spec, owner=node, epoch=epoch)
+        notes = [entries.group_created(body.vm, node)]
+        if body.start:
+            row = given(scene, row, node)
+            notes.append(entries.group_coming_online(body.vm, node, row.epoch))
+        return Draft(
+            relies=(VIEW, node_key(node), *requirements.keys_for(scene, row.spec)),
+            puts=((vm_key(body.vm), row.data()),),
+            deletes=() if earlier is None else (deleted_key(body.vm),),
+            notes=tuple(notes),
+        )
+
+    def _on_disk(self, scene: Scene, body: CreateVm) -> Draft | Declined:
+        """With a disk from Available Storage. The VM starts once that is online on its node."""
+        disk = disk_plans.wanted_disk(scene, body)
+        if isinstance(disk, Declined):
+            return disk
+        node = disk_plans.node_for(scene, body, disk)
+        if isinstance(node, Declined):
+            return node
+        earlier = scene.book.deleted.get(body.vm)
+        if earlier is not None and (refusal := delete_cleanup.check_gone(scene, earlier)):
+            return refusal
+        epoch = Epoch(0) if earlier is None else earlier.epoch
+        spec = disk_plans.on_disk(body.spec, disk)
+        row = VmRow(body.vm, spec, owner=node, epoch=epoch, on=body.start)
+        taken = disk_plans.in_group(scene, disk, node)
+        group = replace(scene.book.group(body.vm), move_to=node if body.start else None)
+        notes = (
+            entries.group_created(body.vm, node),
+            storage.disk_joined_group(disk.name, body.vm),
+        )
+        return Draft(
+            relies=(VIEW, node_key(node)),
+            puts=(
+                (vm_key(body.vm), row.data()),
+                (disk_key(disk.id), taken.data()),
+                *group_puts(scene, group),
+            ),
+            deletes=() if earlier is None else (deleted_key(body.vm),),
+            notes=notes,
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Remove:
+    """Delete a VM that is off, with its group. Its files go afterwards, wherever it has some."""
+
+    request: RequestId
+    vm: VmName
+
+    def draft(self, scene: Scene) -> Draft | Declined:
+        vm = scene.book.vms.get(self.vm)
+        if vm is None:
+            return admission.unknown_vm(scene, self.vm)
+        if (vm.on and not vm.failed) or vm.live:
+            sentence = f"VM {vm.name} is not off: stop it and wait until it is Offline."
+            return Declined(409, "vm-on", sentence)
+        if refusal := admission.check_at_rest(vm):
+            return refusal
+        if vm.spec.saved is not None and vm.spec.saved.node:
+            sentence = f"Node {vm.owner} has the saved state of VM {vm.name}: discard it first."
+            return Declined(409, "vm-saved", sentence)
+        note = entries.group_deleted(vm.name, vm.owner)
+        left = DeletedRow(vm.name, vm.epoch, delete_cleanup.disks_of(scene, vm.spec))
+        return Draft(
+            puts=((deleted_key(vm.name), left.data()),),
+            deletes=(vm_key(vm.name), *_group_keys(scene, vm.name)),
+            notes=(note,),
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class TurnOn:
+    """The VM shall run: on the node that has it if that can be, else where placement says."""
+
+    request: RequestId
+    vm: VmName
+
+    def draft(self, scene: Scene) -> Draft | Declined:
+        vm = scene.book.vms.get(self.vm)
+        if vm is None:
+            return admission.unknown_vm(scene, self.vm)
+        if vm.on and not vm.failed:
+            sentence = f"VM {vm.name} is on already."
+            return Declined(409, "vm-on", sentence)
+        if refusal := admission.check_not_copied(vm):
+            return refusal
+        wanted = replace(vm, on=True, failed="", waiting="")
+        group = wished(fresh(scene.book.group(vm.name)))
+        if vm.live:
+            # It is still being stopped: it starts anew once it has.
+            return Draft(puts=((vm_key(vm.name), wanted.data()), *group_puts(scene, group)))
+        busy = vm.owner in cleaning_up(scene, vm.name)
+        stays = not busy and admission.check_receiving(scene, vm.owner) is None
+        roomy = stays and free_bytes(scene, vm.owner) >= 0 and group.may_be_on(vm.owner)
+        roomy = roomy and requirements.may_run(scene, vm.owner, vm.spec)
+        roomy = roomy and processors.fits(scene, vm.owner, vm)
+        node = vm.owner if roomy else place_for(scene, wanted)
+        if node is None and (refusal := processors.check_saved(scene, vm)):
+            return refusal
+        if node is None:
+            sentence = (
+                f"VM {vm.name} cannot start: {without_place(scene, vm)}: make room or add a node."
+            )
+            stored = vm.spec.volumes and (
+                requirements.why_waits(scene, vm.spec)
+                or not any(requirements.is_reached(scene, n, vm.spec) for n in scene.book.nodes)
+            )
+            return Declined(409, "volume-offline" if stored else "no-memory", sentence)
+        row = given(scene, wanted, node)
+        note = entries.group_coming_online(vm.name, node, row.epoch)
+        puts = ((vm_key(vm.name), row.data()), *group_puts(scene, seated(scene, group)))
+        relied = (VIEW, *requirements.keys_for(scene, vm.spec))
+        return Draft(relies=relied, puts=puts, notes=(note,))
+
+
+@dataclass(frozen=True, slots=True)
+class TurnOff:
+    """The VM shall not run; its owner is told until it says that it has stopped."""
+
+    request: RequestId
+    vm: VmName
+
+    def draft(self, scene: Scene) -> Draft | Declined:
+        vm = scene.book.vms.get(self.vm)
+        if vm is None:
+            return admission.unknown_vm(scene, self.vm)
+        if not vm.on and not (vm.live and vm.saves):
+            sentence = f"VM {vm.name} is off already, or about to be."
+            return Declined(409, "vm-off", sentence)
+        if refusal := admission.check_at_rest(vm):
+            return refusal
+        row = replace(vm, on=False, failed="", waiting="", saves=False)
+        note = entries.group_going_offline(vm.name, vm.owner, vm.epoch)
+        group = replace(wished(scene.book.group(vm.name)), move_to=None, retry_at=None)
+        return Draft(puts=((vm_key(vm.name), row.data()), *group_puts(scene, group)), notes=(note,))
+
+
+@dataclass(frozen=True, slots=True)
+class LimitProcessor:
+    """What its guest will be given of a processor when it starts next."""
+
+    request: RequestId
+    vm: VmName
+    compatible: bool
+
+    def draft(self, scene: Scene) -> Draft | Declined:
+        vm = scene.book.vms.get(self.vm)
+        if vm is None:
+            return admission.unknown_vm(scene, self.vm)
+        if (vm.on and not vm.failed) or vm.live:
+            sentence = (
+                f"VM {vm.name} is not off, and what it uses of a processor changes only while it"
+                " is: stop it first."
+            )
+            return Declined(409, "vm-on", sentence)
+        if vm.spec.saved is not None:
+            sentence = (
+                f"VM {vm.name} is saved, and goes on with the processor that it was given: start it"
+                " and stop it, or discard its saved state."
+            )
+            return Declined(409, "vm-saved", sentence)
+        if refusal := admission.check_not_copied(vm):
+            return refusal
+        row = replace(vm, spec=replace(vm.spec, compatible=self.compatible))
+        words = f"compatible = {'on' if self.compatible else 'off'}"
+        note = entries.group_configured(vm.name, f"VM {vm.name}", words)
+        return Draft(puts=((vm_key(vm.name), row.data()),), notes=(note,))
+
+    def answer(self, scene: Scene) -> dict[str, object]:
+        return {"vm": self.vm}

@@ -1,0 +1,84 @@
+"""How nodes are set up, over HTTP: also those that belong to no cluster yet."""
+
+from http import HTTPStatus
+
+from pydantic import Field
+
+from coordinator.io.api.core_client import Asker, done
+from coordinator.io.api.route import Call, Reply, Route
+from coordinator.io.api.schemas import from_status
+from coordinator.io.api.schemas.requests import Body
+from coordinator.io.api.schemas.response import Answered
+from coordinator.requests import SetInstallation
+from protocol.installation import Edition, Management
+from protocol.names import NodeName
+
+WAYS = ", ".join(way.value for way in Management)
+
+
+class InstallationBody(Body):
+    failover_clustering: bool | None = Field(
+        None, description="true installs the Failover Clustering feature, false removes it"
+    )
+    remote_management: dict[Management, bool] = Field(
+        {}, description=f"ways ({WAYS}), each with true for on or false for off"
+    )
+
+
+class Installation(Answered):
+    node: str
+    member: bool = Field(description="whether it belongs to the cluster")
+    edition: str = Field(description=", ".join(edition.value for edition in Edition))
+    failover_clustering: bool = Field(description="whether a cluster can take it")
+    remote_management: dict[str, bool] = Field(description=f"by the ways that there are: {WAYS}")
+    addresses: dict[str, str] = Field(description="of its network adapters, by network")
+    services: dict[str, str] = Field(description="what it listens for, and on which port")
+
+
+class InstallationOperations:
+    """Handlers that know the core and no HTTP."""
+
+    def __init__(self, asker: Asker) -> None:
+        self._asker = asker
+
+    async def all(self, call: Call) -> Reply:
+        return Reply(HTTPStatus.OK, self._asker.picture.installations)
+
+    async def one(self, call: Call) -> Reply:
+        return self._one(call.names["node"])
+
+    def _one(self, name: str) -> Reply:
+        found = from_status.one(self._asker.picture.installations, "node", name)
+        if found is None:
+            sentence = f"No node {name!r} is connected: start its agent, or check its name."
+            return self._asker.missing("unknown-node", sentence)
+        return Reply(HTTPStatus.OK, found)
+
+    async def change(self, call: Call) -> Reply:
+        body: InstallationBody = call.body
+        node = NodeName(call.names["node"])
+        wanted = SetInstallation(
+            node, body.failover_clustering, tuple(body.remote_management.items())
+        )
+        reply = await self._asker.ask(wanted, HTTPStatus.OK)
+        return self._one(node) if done(reply) else reply
+
+
+def installation_routes(do: InstallationOperations) -> tuple[Route, ...]:
+    return (
+        Route(
+            *("GET", "/installations", "installations", "How each connected node is set up"),
+            *(list[Installation], do.all),
+        ),
+        Route(
+            *("GET", "/nodes/{node}/installation", "installation", "How one node is set up"),
+            *(Installation, do.one),
+            refusals=(HTTPStatus.NOT_FOUND,),
+        ),
+        Route(
+            *("PATCH", "/nodes/{node}/installation", "setInstallation", "Set a node up otherwise"),
+            *(Installation, do.change),
+            body=InstallationBody,
+            refusals=(HTTPStatus.CONFLICT,),
+        ),
+    )

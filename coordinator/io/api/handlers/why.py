@@ -1,0 +1,81 @@
+"""Why: the records and the event log are read, and what they explain is answered."""
+
+import time
+from collections.abc import Iterable
+from dataclasses import asdict
+from http import HTTPStatus
+
+from coordinator.io.api.core_client import Asker
+from coordinator.io.api.event_stream import Feed
+from coordinator.io.api.log_query import LogFilter
+from coordinator.io.api.route import Call, Reply, Route
+from coordinator.io.api.schemas import from_status
+from coordinator.io.api.schemas.why import Why
+from coordinator.why.attempts import why_attempt
+from coordinator.why.causes import Answer
+from coordinator.why.lines import MEMBERSHIP
+from coordinator.why.vms import why_vm
+
+EVENTS_MAX = 1000
+"""So many lines of the log are looked at, the newest."""
+
+APART_S = 1.0
+"""By which the clocks of two coordinators, and the sum of rounded times, may be off."""
+
+
+class WhyOperations:
+    def __init__(self, asker: Asker, feed: Feed) -> None:
+        self._asker = asker
+        self._feed = feed
+
+    async def attempt(self, call: Call) -> Reply:
+        number = call.names["attempt"]
+        records = self._records()
+        record = next((one for one in records if str(one["attempt"]) == number), None)
+        if record is None:
+            return self._asker.unknown_attempt(number)
+        since = record["asked_at"] - record["queued_s"] - APART_S
+        log = await self._feed.select(None, EVENTS_MAX, LogFilter(since, record["ended_at"]))
+        sentence, answers = why_attempt(record, records, log)
+        return _reply(record["vm"], record["attempt"], sentence, answers)
+
+    async def vm(self, call: Call) -> Reply:
+        name, picture = call.names["vm"], self._asker.picture
+        vm, records = from_status.one(picture.vms, "name", name), self._records()
+        if vm is None:
+            return self._asker.unknown("VM", name, picture.vms)
+        # Only a leader is told by the nodes how their guests are.
+        node = from_status.one(picture.nodes, "name", vm["node"]) if picture.leads else None
+        log = await self._feed.select(None, EVENTS_MAX, LogFilter(group=name))
+        if log:
+            of_nodes = LogFilter(since=log[0]["at"], ids=MEMBERSHIP)
+            log += await self._feed.select(None, EVENTS_MAX, of_nodes)
+            log.sort(key=lambda event: event["index"])
+        sentence, answers = why_vm(vm, node, records, log, time.time())
+        newest = max((one["attempt"] for one in records if one["vm"] == name), default=None)
+        return _reply(name, newest, sentence, answers)
+
+    def _records(self) -> list[from_status.Data]:
+        return [from_status.attempt(data) for data in self._asker.picture.attempts]
+
+
+def _reply(vm: str, attempt: int | None, sentence: str, answers: Iterable[Answer]) -> Reply:
+    told = [asdict(answer) for answer in answers]
+    data = {"vm": vm, "attempt": attempt, "sentence": sentence, "answers": told}
+    return Reply(HTTPStatus.OK, data)
+
+
+def why_routes(do: WhyOperations) -> tuple[Route, ...]:
+    absent = (HTTPStatus.NOT_FOUND,)
+    return (
+        Route(
+            *("GET", "/vms/{vm}/why", "whyVm", "Why a VM is there, or does not run, or did not"),
+            *(Why, do.vm),
+            refusals=absent,
+        ),
+        Route(
+            *("GET", "/attempts/{attempt}/why", "whyAttempt", "Why it took its time, or failed"),
+            *(Why, do.attempt),
+            refusals=absent,
+        ),
+    )

@@ -1,0 +1,90 @@
+"""Where a coordinator leads one cluster, or could: a store, who leads by it, and its API."""
+
+import asyncio
+from collections.abc import Collection
+from typing import Protocol
+
+from coordinator.io.api.event_stream import Feed
+from coordinator.io.api.handlers.clusters import House
+from coordinator.io.api.handlers.routes import routes
+from coordinator.io.api.handlers.vms import Operations
+from coordinator.io.driver import Driver, Occupant
+from coordinator.leadership.io.role import Seat
+from coordinator.multicluster.routing import Known
+from coordinator.requests import Request, Response
+from coordinator.status.snapshot import Picture
+from coordinator.store.interface import Store
+from coordinator.store.rows import CLUSTER, node_key
+from coordinator.store.tombstones import gone_cluster_key
+from protocol.io.link import Link
+from protocol.messages import Hello
+from protocol.names import NodeName, Timing
+
+
+class LoneSeat(Driver):
+    """The only coordinator of its store: it leads, and nobody else ever does."""
+
+    async def run(self, api: str = "") -> None:
+        await super().run()
+
+
+class Neighbourhood(House, Protocol):
+    """What stands between a room and who asks there: others may have what is asked for."""
+
+    def seen_from(self, room: "Room") -> Picture: ...
+
+    async def ask(self, room: "Room", request: Request) -> Response: ...
+
+
+class Room(Occupant):
+    """The API talks to it as to a driver."""
+
+    def __init__(
+        self, store: Store, seat: Seat | LoneSeat, timing: Timing, around: Neighbourhood
+    ) -> None:
+        self.store, self.seat = store, seat
+        self._around = around
+        self.feed = Feed(store, self.picture)
+        seat.watched_by(self.feed)
+        self.operations = Operations(self, self.feed, timing, house=around)
+        self.routes = {route.name: route for route in routes(self.operations)}
+
+    async def run(self, api: str) -> None:
+        """Lead, or follow, until the seat is told to stop."""
+        async with asyncio.TaskGroup() as group:
+            telling = group.create_task(self.feed.run())
+            await self.seat.run(api)
+            telling.cancel()
+
+    def picture(self) -> Picture:
+        return self._around.seen_from(self)
+
+    async def ask(self, request: Request) -> Response:
+        return await self._around.ask(self, request)
+
+    async def serve(self, link: Link) -> None:
+        await self.seat.serve(link)
+
+    @property
+    def free(self) -> set[NodeName]:
+        """Nodes of no cluster whose links are here."""
+        return {NodeName(node["name"]) for node in self.seat.picture().available}
+
+    def has(self, node: NodeName) -> bool:
+        """Whether its link is here."""
+        return any(row["node"] == node for row in self.seat.picture().installations)
+
+    def has_taken(self, nodes: Collection[NodeName]) -> bool:
+        """Whether all of these, and any at all, belong to its cluster by now."""
+        members = {node["name"] for node in self.seat.picture().nodes}
+        return bool(nodes) and members.issuperset(nodes)
+
+    async def known(self, hello: Hello) -> Known:
+        """What its store has of a node that says so."""
+        node = await self.store.get(node_key(hello.node))
+        if hello.cluster is None:
+            return Known(node.value is not None, cluster=False)
+        now = (await self.store.get(CLUSTER)).value
+        gone = await self.store.get(gone_cluster_key(hello.cluster))
+        is_its = now is not None and now["id"] == hello.cluster
+        return Known(node.value is not None, is_its or gone.value is not None)

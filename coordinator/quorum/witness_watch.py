@@ -1,0 +1,86 @@
+"""Keeps the witness in somebody's hands, and tells of it when it is not."""
+
+from collections.abc import Iterable, Sequence
+
+from coordinator.eventlog import entries
+from coordinator.membership.agents import Agent
+from coordinator.quorum.arbitration import Arbitration, holders, vote_configs
+from coordinator.quorum.assignment import present
+from coordinator.txn.context import Desk, Tell
+from protocol.messages import Arbitrate
+from protocol.names import NodeName, VoteConfig, Witness, WitnessKind, WitnessState
+
+
+class WitnessWatch:
+    """One for each coordinator: whom it has asked, and who held the witness when it last looked."""
+
+    def __init__(self) -> None:
+        self._arbitration = Arbitration()
+        self._held: tuple[Witness, NodeName] | None = None
+        self._told: set[NodeName] = set()
+
+    def keep(self, desk: Desk) -> None:
+        """While leading: a witness that no member holds is to be taken, needed or not."""
+        scene = desk.scene
+        config = wanting(vote_configs(scene))
+        if config is None:
+            self._arbitration.settle()
+            self._held = None
+            return
+        here = present(scene)
+        members = [agent for agent in scene.agents if agent.node in here]
+        held = sorted(holders(scene, config) & here)
+        self._tell(desk, config, held[0] if held else None, members)
+        if held:
+            self._arbitration.settle()
+        else:
+            self.ask(desk, members)
+
+    def ask(self, desk: Desk, agents: Iterable[Agent]) -> None:
+        """Ask one of `agents` to take it, if it is time to."""
+        scene, timing = desk.scene, desk.scene.book.timing
+        config = wanting(vote_configs(scene))
+        if config is None:
+            return
+        agent = self._arbitration.next(scene.now, agents, timing.delay_s, timing.arbitration_max_s)
+        if agent is not None:
+            order = Arbitrate(desk.cluster, scene.term, agent.incarnation, config)
+            desk.send(agent, order)
+
+    def settle(self) -> None:
+        self._arbitration.settle()
+
+    def _tell(
+        self, desk: Desk, config: VoteConfig, holder: NodeName | None, members: list[Agent]
+    ) -> None:
+        witness = config.witness
+        assert witness is not None
+        notes = []
+        now = None if holder is None else (witness, holder)
+        if now != self._held and holder is not None:
+            notes.append(entries.witness_taken(witness.name, holder))
+        elif now is None and self._held is not None and self._held[0] == witness:
+            why = f"node {self._held[1]} does not hold it any more"
+            notes.append(entries.witness_failed(witness.name, why))
+        self._held = now
+        lost = {
+            agent.node
+            for agent in members
+            if agent.witness is not None and agent.witness.state is WitnessState.UNREACHABLE
+        }
+        is_share = witness.kind is WitnessKind.SHARE
+        for node in sorted(lost - self._told):
+            notes.append(entries.witness_unreachable(witness.name, node, is_share))
+        self._told = lost
+        if notes:
+            desk.pen.put(Tell(tuple(notes)))
+
+
+def wanting(configs: Sequence[VoteConfig]) -> VoteConfig | None:
+    """Of `configs`, the newest first, the one under which a witness with a vote is asked for.
+
+    That is the newest which names it, also if only an older one counts it: a node that lives by the
+    newer one does nothing for the older.
+    """
+    counted = next((config for config in configs if config.witness and config.witness_votes), None)
+    return counted and next(config for config in configs if config.witness == counted.witness)

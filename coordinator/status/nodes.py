@@ -1,0 +1,90 @@
+"""Nodes and networks as people see them."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from coordinator.groups.placement import node_memory_bytes, owned_bytes
+from coordinator.membership.agents import Agent
+from coordinator.store.serialization import processor_data
+from coordinator.txn.state import Scene
+from protocol.installation import Management
+from protocol.names import NodeName
+
+Data = dict[str, Any]
+
+
+def nodes_data(scene: Scene) -> tuple[Data, ...]:
+    row, taken = scene.book.view, owned_bytes(scene)
+    votes = {} if row is None else dict(row.view.votes.votes)
+    return tuple(_node(scene, node, votes, taken) for node in sorted(scene.book.nodes))
+
+
+def _node(
+    scene: Scene, name: NodeName, votes: Mapping[NodeName, int], taken: Mapping[NodeName, int]
+) -> Data:
+    row, agent = scene.book.nodes[name], scene.agents.at(name)
+    memory_bytes = node_memory_bytes(scene, name)
+    endpoint = None if agent is None else agent.hello.endpoint
+    return {
+        "name": name,
+        "state": scene.node_state(name).value,
+        "votes": votes.get(name, 0),
+        "vms": sorted(vm.name for vm in scene.book.vms.values() if vm.owner == name),
+        "id": row.id,
+        "weight": row.weight,
+        "stopped": row.stopped,
+        "draining": row.draining,
+        "paused": row.paused,
+        "validation": {"report": row.validation, "result": row.approval} if row.approval else None,
+        "migration_rate_bytes_per_s": row.migration_rate_bytes_per_s,
+        "connected": agent is not None and agent.welcomed,
+        "incarnation": None if agent is None else agent.incarnation,
+        "memory_bytes": memory_bytes,
+        "memory_free_bytes": memory_bytes - taken.get(name, 0),
+        "memory_kept_bytes": 0 if agent is None else sum(agent.kept.values()),
+        "lease_s": None if agent is None else agent.lease_s,
+        "silent_s": None if agent is None else max(0.0, scene.now - agent.heard_at),
+        "tracker": None if agent is None else agent.hello.tracker,
+        "processor": None if agent is None else processor_data(agent.hello.processor),
+        "addresses": {} if endpoint is None else dict(endpoint.addresses),
+        "routes": []
+        if agent is None
+        else [{"node": r.node, "network": r.network, "up": r.up} for r in agent.routes],
+    }
+
+
+def installations_data(scene: Scene) -> tuple[Data, ...]:
+    """How each connected node is set up, members and others."""
+    return tuple(_installation(scene, agent) for agent in scene.agents)
+
+
+def _installation(scene: Scene, agent: Agent) -> Data:
+    now, endpoint = agent.installation, agent.hello.endpoint
+    services = {
+        "heartbeats": f"UDP {endpoint.heartbeat_port}",
+        "live migration": f"TCP {endpoint.migration_port}",
+        "shared volumes": f"TCP {endpoint.csv_port}",
+    }
+    return {
+        "node": agent.node,
+        "member": agent.node in scene.book.nodes,
+        "edition": now.edition.value,
+        "failover_clustering": now.clustering,
+        "remote_management": {way.value: way in now.managed_by for way in Management},
+        "addresses": dict(endpoint.addresses),
+        "services": {name: door for name, door in services.items() if not door.endswith(" 0")},
+    }
+
+
+def available_data(scene: Scene) -> tuple[Data, ...]:
+    """Connected nodes that belong to no cluster."""
+    return tuple(
+        {
+            "name": agent.node,
+            "memory_bytes": agent.hello.memory_bytes,
+            "tracker": agent.hello.tracker,
+            "addresses": dict(agent.hello.endpoint.addresses),
+        }
+        for agent in scene.agents
+        if not agent.welcomed and agent.hello.cluster is None
+    )

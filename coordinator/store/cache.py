@@ -1,0 +1,194 @@
+"""The store's rows, mirrored in memory: what every plan is made from, with their revisions."""
+
+from collections.abc import Callable, Mapping
+from typing import Any, TypeVar
+
+from coordinator.store.disk_rows import DiskRow, GoneDiskRow
+from coordinator.store.group_rows import GroupRow
+from coordinator.store.import_row import ImportRow
+from coordinator.store.interface import Row
+from coordinator.store.move_rows import LeftRow
+from coordinator.store.network_rows import (
+    MIGRATION_NETWORKS,
+    MigrationNetworksRow,
+    NetworkRow,
+)
+from coordinator.store.ownership_index import Tally
+from coordinator.store.queue_rows import QueuedRow
+from coordinator.store.rows import (
+    CLUSTER,
+    COUNTER,
+    VIEW,
+    AttemptRow,
+    ClusterRow,
+    CounterRow,
+    NodeRow,
+    ViewRow,
+    VmRow,
+)
+from coordinator.store.serialization import Data
+from coordinator.store.tombstones import DeletedRow, EvictedRow, GoneClusterRow
+from coordinator.store.validation_row import VALIDATIONS, ValidationRow
+from protocol.disks import DiskId
+from protocol.names import AttemptId, ClusterId, NetworkName, NodeName, Timing, VmName
+
+K = TypeVar("K")
+V = TypeVar("V")
+
+PREFIXES = (
+    *(CLUSTER, VIEW, COUNTER, "node/", "vm/", "deleted/", "attempt/"),
+    *("evicted/", "gone-cluster/"),
+    *("network/", MIGRATION_NETWORKS, "group/"),
+    *("disk/", "gone-disk/", "left/"),
+    "queued/",
+    VALIDATIONS,
+)
+"""What a leader reads when it begins; the event log is not among it, it is only added to."""
+
+
+class Book:
+    """Exactly what the store holds, as of the newest answer. Changed by `learn` only."""
+
+    def __init__(self) -> None:
+        self.revisions: dict[str, int] = {}
+        self.cluster: ClusterRow | None = None
+        self.view: ViewRow | None = None
+        self.counter = CounterRow()
+        self.nodes: dict[NodeName, NodeRow] = {}
+        self.evicted: dict[NodeName, EvictedRow] = {}
+        self.gone_clusters: dict[ClusterId, GoneClusterRow] = {}
+        self.vms: dict[VmName, VmRow] = {}
+        self.groups: dict[VmName, GroupRow] = {}
+        self.tally = Tally()
+        self.deleted: dict[VmName, DeletedRow] = {}
+        self.networks: dict[NetworkName, NetworkRow] = {}
+        self.migration: MigrationNetworksRow | None = None
+        """None: nobody has set it, the configuration counts."""
+
+        self.disks: dict[DiskId, DiskRow] = {}
+        self.gone_disks: dict[DiskId, GoneDiskRow] = {}
+        self.left: dict[str, LeftRow] = {}
+        self.importing: ImportRow | None = None
+        """A database is being put back, and some rows are of it and some are not."""
+
+        self.attempts: dict[AttemptId, AttemptRow] = {}
+        self.unclosed: dict[AttemptId, AttemptRow] = {}
+        self._records: dict[AttemptId, dict[str, Any]] = {}
+        self.queued: dict[AttemptId, QueuedRow] = {}
+        self.validations: dict[int, ValidationRow] = {}
+        self._unknown_timing = Timing()
+
+    @property
+    def timing(self) -> Timing:
+        return self._unknown_timing if self.cluster is None else self.cluster.timing
+
+    @property
+    def calm_s(self) -> float:
+        """How long no view is proposed after the votes or the clocks have changed: until all that
+        was promised before has run out, also by those whom the newest clocks have not reached.
+        """
+        longest_s = 0.0 if self.cluster is None else self.cluster.longest_s
+        return max(self.timing.outlast_s, longest_s)
+
+    def group(self, vm: VmName) -> GroupRow:
+        """One that was never changed has no row."""
+        return self.groups.get(vm) or GroupRow(vm)
+
+    def revision(self, key: str) -> int:
+        return self.revisions.get(key, 0)
+
+    def record(self, attempt: AttemptId) -> dict[str, Any]:
+        """A closed attempt as plain data. It never changes, and every copy of the database has it:
+        it is made once.
+        """
+        if attempt not in self._records:
+            self._records[attempt] = self.attempts[attempt].data()
+        return self._records[attempt]
+
+    def learn_row(self, row: Row) -> None:
+        self.learn(row.key, row.revision, row.value)
+
+    def learn(self, key: str, revision: int, value: Mapping[str, Any] | None) -> None:
+        """The store holds `value` under `key`; None says that it holds nothing there."""
+        if value is None:
+            self.revisions.pop(key, None)
+        else:
+            self.revisions[key] = revision
+        kind, _, name = key.partition("/")
+        match kind:
+            case "cluster":
+                self.cluster = None if value is None else ClusterRow.read(value)
+            case "view":
+                self.view = None if value is None else ViewRow.read(value)
+            case "counter":
+                self.counter = CounterRow() if value is None else CounterRow.read(value)
+            case "node":
+                _keep(self.nodes, NodeName(name), value, NodeRow.read)
+            case "evicted":
+                _keep(self.evicted, NodeName(name), value, EvictedRow.read)
+            case "gone-cluster":
+                _keep(self.gone_clusters, ClusterId(name), value, GoneClusterRow.read)
+            case "vm":
+                self._learn_vm(VmName(name), value)
+            case "group":
+                self._learn_group(VmName(name), value)
+            case "network":
+                _keep(self.networks, NetworkName(name), value, NetworkRow.read)
+            case "disk":
+                _keep(self.disks, DiskId(name), value, DiskRow.read)
+            case "gone-disk":
+                _keep(self.gone_disks, DiskId(name), value, GoneDiskRow.read)
+            case "left":
+                _keep(self.left, name, value, LeftRow.read)
+            case "migration-networks":
+                self.migration = None if value is None else MigrationNetworksRow.read(value)
+            case "cluster-import":
+                self.importing = None if value is None else ImportRow.read(value)
+            case "deleted":
+                _keep(self.deleted, VmName(name), value, DeletedRow.read)
+            case "queued":
+                _keep(self.queued, AttemptId(int(name)), value, QueuedRow.read)
+            case "validation":
+                self._learn_validation(int(name), value)
+            case "attempt":
+                self._learn_attempt(AttemptId(int(name)), value)
+            case _:
+                self.revisions.pop(key, None)  # events and the term are not planned from
+
+    def _learn_validation(self, number: int, value: Mapping[str, Any] | None) -> None:
+        self.validations.pop(number, None)
+        if value is not None:
+            self.validations[number] = ValidationRow.read(value)
+
+    def _learn_vm(self, name: VmName, value: Mapping[str, Any] | None) -> None:
+        _keep(self.vms, name, value, VmRow.read)
+        self._count(name)
+
+    def _learn_group(self, name: VmName, value: Mapping[str, Any] | None) -> None:
+        _keep(self.groups, name, value, GroupRow.read)
+        self._count(name)
+
+    def _count(self, name: VmName) -> None:
+        vm = self.vms.get(name)
+        if vm is None:
+            self.tally.drop(name)
+        else:
+            self.tally.count(vm, self.group(name).names("AntiAffinityClassNames"))
+
+    def _learn_attempt(self, attempt: AttemptId, value: Mapping[str, Any] | None) -> None:
+        self.unclosed.pop(attempt, None)
+        self.attempts.pop(attempt, None)
+        self._records.pop(attempt, None)
+        if value is None:
+            return
+        row = AttemptRow.read(value)
+        self.attempts[attempt] = row
+        if not row.closed:
+            self.unclosed[attempt] = row
+
+
+def _keep(rows: dict[K, V], key: K, value: Data | None, read: Callable[[Data], V]) -> None:
+    """Under `key` there is what `value` says, or nothing."""
+    rows.pop(key, None)
+    if value is not None:
+        rows[key] = read(value)

@@ -1,0 +1,169 @@
+"""Values of the protocol as the plain data that rows keep, and back."""
+
+from collections.abc import Mapping
+from dataclasses import fields
+from functools import cache
+from typing import Any
+
+from protocol.messages import RoundRecord
+from protocol.migration_options import AS_USUAL, Compress, Marking, Travel
+from protocol.names import (
+    Endpoint,
+    Fill,
+    Member,
+    QuorumMode,
+    SavedState,
+    View,
+    ViewNumber,
+    VmDisk,
+    VmSpec,
+    VolumeName,
+    VoteConfig,
+    Witness,
+    WitnessKind,
+    Workload,
+)
+from protocol.processors import Maker, Processor
+
+Data = Mapping[str, Any]
+
+
+@cache
+def names_of(kind: type) -> tuple[str, ...]:
+    """The fields of the dataclass `kind`."""
+    return tuple(field.name for field in fields(kind))
+
+
+def known(kind: type, data: Data) -> dict[str, Any]:
+    """What `data` says of the fields of the dataclass `kind`; what it leaves out has defaults."""
+    return {name: data[name] for name in names_of(kind) if name in data}
+
+
+def all_of(value: object) -> dict[str, Any]:
+    """Every field of a dataclass."""
+    kind: type = type(value)
+    return {name: getattr(value, name) for name in names_of(kind)}
+
+
+def round_data(record: RoundRecord) -> dict[str, Any]:
+    return all_of(record)
+
+
+def travel_data(travel: Travel) -> dict[str, Any]:
+    return {**all_of(travel), "compress": travel.compress.value, "marking": travel.marking.value}
+
+
+def read_travel(data: Data | None) -> Travel:
+    """None: it is from before there was a choice."""
+    if data is None:
+        return AS_USUAL
+    read = known(Travel, data)
+    return Travel(
+        **{**read, "compress": Compress(read["compress"]), "marking": Marking(read["marking"])}
+    )
+
+
+def view_data(view: View) -> dict[str, Any]:
+    return {
+        "number": view.number,
+        "members": [_member_data(member) for member in view.members],
+        "votes": votes_data(view.votes),
+    }
+
+
+def read_view(data: Data) -> View:
+    return View(
+        ViewNumber(data["number"]),
+        tuple(_read_member(member) for member in data["members"]),
+        read_votes(data["votes"]),
+    )
+
+
+def votes_data(votes: VoteConfig) -> dict[str, Any]:
+    witness = votes.witness
+    return {
+        "index": votes.index,
+        "votes": [list(pair) for pair in votes.votes],
+        "mode": votes.mode.value,
+        "witness": witness and [witness.name, witness.kind.value, witness.path],
+        "witness_votes": votes.witness_votes,
+        "forced": votes.forced,
+    }
+
+
+def read_votes(data: Data) -> VoteConfig:
+    witness = data.get("witness")
+    return VoteConfig(
+        data["index"],
+        tuple((node, count) for node, count in data["votes"]),
+        QuorumMode(data["mode"]),
+        witness and Witness(witness[0], WitnessKind(witness[1]), witness[2]),
+        data.get("witness_votes", 0),
+        data.get("forced", False),
+    )
+
+
+def _member_data(member: Member) -> dict[str, Any]:
+    at = member.endpoint
+    return {
+        "node": member.node,
+        "incarnation": member.incarnation,
+        "addresses": [list(pair) for pair in at.addresses],
+        "heartbeat_port": at.heartbeat_port,
+        "migration_port": at.migration_port,
+        "csv_port": at.csv_port,
+    }
+
+
+def _read_member(data: Data) -> Member:
+    addresses = tuple((network, address) for network, address in data["addresses"])
+    ports = data["heartbeat_port"], data["migration_port"], data.get("csv_port", 0)
+    endpoint = Endpoint(addresses, *ports)
+    return Member(data["node"], data["incarnation"], endpoint)
+
+
+def spec_data(spec: VmSpec) -> dict[str, Any]:
+    return {
+        "memory_bytes": spec.memory_bytes,
+        "fill": spec.fill.value,
+        "seed": spec.seed,
+        "workload": {
+            "name": spec.workload.name,
+            "rate_bytes_per_s": spec.workload.rate_bytes_per_s,
+            "set_bytes": spec.workload.set_bytes,
+            "block_bytes": spec.workload.block_bytes,
+        },
+        "disks": [[disk.volume, disk.path, disk.size_bytes] for disk in spec.disks],
+        "home": spec.home,
+        "switch": spec.switch,
+        "address": spec.address,
+        "compatible": spec.compatible,
+        "processor": processor_data(spec.processor),
+        "saved": spec.saved and [spec.saved.epoch, spec.saved.node],
+    }
+
+
+def read_spec(data: Data) -> VmSpec:
+    workload = Workload(**data["workload"])
+    disks = tuple(VmDisk(volume, path, size) for volume, path, size in data.get("disks", ()))
+    fill, home = Fill(data["fill"]), VolumeName(data.get("home", ""))
+    on_network = str(data.get("switch", "")), str(data.get("address", ""))
+    return VmSpec(
+        *(data["memory_bytes"], workload, fill, data["seed"], disks, home, *on_network),
+        compatible=data.get("compatible", False),
+        processor=_read_processor(data.get("processor")),
+        saved=SavedState(*data["saved"]) if data.get("saved") else None,
+    )
+
+
+def processor_data(processor: Processor | None) -> dict[str, Any] | None:
+    if processor is None:
+        return None
+    said = {"maker": processor.maker.value, "features": list(processor.features)}
+    return {**all_of(processor), **said}
+
+
+def _read_processor(data: Data | None) -> Processor | None:
+    if data is None:
+        return None
+    return Processor(**{**data, "maker": Maker(data["maker"]), "features": tuple(data["features"])})

@@ -1,0 +1,113 @@
+"""Heartbeats beside migrations on one wire of 1 Gbit/s, with classes of traffic and without.
+
+Four nodes on the fabric netns have one network for everything. Two pairs of them move VMs to and
+fro, each over eight streams that would take ten times the wire; a class for heartbeats is what
+keeps nodes from being taken for dead.
+"""
+
+import asyncio
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+import rich.table
+
+from cli.errors import ShellError
+from lab.bench.cluster.heartbeats import DELAY_S, PRODUCT, THRESHOLD, Beats, Load, beats_of
+from lab.cluster import Cluster, running
+from lab.deploy.launch import Programs
+from lab.home import Home
+from lab.netns.fabric import Netns
+from lab.recording.worker_probe import boottime
+from lab.topology.topology import Topology, find_topology
+
+PAIRS = (("node1", "node2"), ("node3", "node4"))
+MIGRATIONS = 50
+STREAMS = 8
+VM_BYTES = 64 << 20
+ENDED_WITHIN_S = 120.0
+WITH, WITHOUT = "with classes", "without"
+
+
+@dataclass(slots=True)
+class Shared:
+    """What became of heartbeats, by whether there were classes."""
+
+    found: dict[str, Beats] = field(default_factory=dict)
+
+    @property
+    def verdict(self) -> str:
+        """Without classes something must suffer, or the wire was not full enough to tell."""
+        kept, bare = self.found[WITH], self.found[WITHOUT]
+        if kept.downs:
+            return f"missed: {'; '.join(kept.downs)}"
+        if bare.downs or bare.longest_s > 2 * kept.longest_s:
+            return "held: classes keep nodes alive that others would lose"
+        return "inconclusive: without classes heartbeats came as well"
+
+    def as_data(self) -> dict[str, Any]:
+        found = {name: beats.as_data() for name, beats in self.found.items()}
+        return {"verdict": self.verdict, "found": found}
+
+
+def topology(*, with_classes: bool) -> Topology:
+    """The one that is shipped, or the same wire with a single queue."""
+    shipped = find_topology("one-wire").called("bench-one-wire")
+    lan = shipped.networks["lan"].model_copy(update={} if with_classes else {"classes": {}})
+    timing = shipped.timing.model_copy(update={"delay": DELAY_S, "threshold": THRESHOLD})
+    return shipped.model_copy(update={"networks": {"lan": lan}, "timing": timing})
+
+
+async def on_one_wire(folder: Path, note: Callable[[str], None]) -> Shared:
+    """Both, one after the other; LabError where the fabric netns cannot be had."""
+    shared = Shared()
+    for name in (WITH, WITHOUT):
+        note(f"{MIGRATIONS} migrations on one wire, {name}")
+        shared.found[name] = await _beats(folder / name.replace(" ", "-"), name == WITH)
+    return shared
+
+
+async def _beats(folder: Path, with_classes: bool) -> Beats:
+    logs = folder / "beats"
+    logs.mkdir(mode=0o700, parents=True)
+    programs = Programs(agent=(*PRODUCT, "--beat-log", str(logs)))
+    wanted = topology(with_classes=with_classes)
+    async with running(wanted, Home(folder / "home"), programs, Netns()) as cluster:
+        for number, (here, _) in enumerate(PAIRS):
+            await cluster.create(f"vm{number}", str(VM_BYTES), here)
+        began_s, known = boottime(), len(await cluster.events())
+        moving = [_to_and_fro(cluster, f"vm{number}", pair) for number, pair in enumerate(PAIRS)]
+        moved = [size for some in await asyncio.gather(*moving) for size in some]
+        ended_s, events = boottime(), (await cluster.events())[known:]
+    load = Load(ended_s - began_s, (VM_BYTES,) * len(PAIRS))
+    return beats_of(load, logs, (began_s, ended_s), moved, events)
+
+
+async def _to_and_fro(cluster: Cluster, vm: str, pair: Sequence[str]) -> list[int]:
+    """Bytes on the wire of each migration that was completed; a node that was lost costs some."""
+    moved = []
+    for number in range(MIGRATIONS // len(PAIRS)):
+        body = {"to": pair[(number + 1) % 2], "streams": STREAMS, "checksum": False}
+        try:
+            begun = await cluster.api.post(f"/vms/{vm}/migrate", body)
+            record = await cluster.ended(begun["attempt"], ENDED_WITHIN_S)
+        except ShellError:
+            await asyncio.sleep(DELAY_S)
+        else:
+            moved += [record["wire_bytes"]] if record["outcome"] == "completed" else []
+    return moved
+
+
+def as_table(shared: Shared) -> rich.table.Table:
+    table = rich.table.Table(
+        title=f"Heartbeats beside {MIGRATIONS} migrations on one wire of 1 Gbit/s",
+        caption=shared.verdict,
+    )
+    table.add_column("heartbeats have")
+    for heading in ("migrations", "median gap, s", "p99.9, s", "longest, s", "taken for dead"):
+        table.add_column(heading, justify="right")
+    for name, beats in shared.found.items():
+        gaps = [f"{gap:.3f}" for gap in (beats.median_s, beats.long_s, beats.longest_s)]
+        table.add_row(name, str(beats.migrations), *gaps, "; ".join(beats.downs) or "nobody")
+    return table

@@ -1,0 +1,186 @@
+"""A node with several VMs is emptied: foretold before it begins, and scored at its end.
+
+Two nodes take what the third has, over a wire of 1 Gbit/s each way: one VM after the other, as in
+2008 R2, and two at once.
+"""
+
+import asyncio
+from collections.abc import Callable, Sequence
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+from typing import Any
+
+import rich.table
+
+from lab.bench.figures import Spread, ratios, short
+from lab.bench.loads import CALM, IDLE, RECORDS, ZIPF, Load
+from lab.bench.migration.comparisons import WIRE
+from lab.cluster import Cluster, running, topology_of, until
+from lab.errors import LabError
+from lab.home import Home
+from lab.recording.worker_probe import boottime
+from protocol.workload import format_size
+
+DRAINED = "node1"
+NODES = 3
+VM_SHARE = 8
+"""Of the memory that was asked for: four VMs together have half of it."""
+
+VM_BYTES_MIN = 16 << 20
+LOADS: tuple[tuple[str, Load, int], ...] = (
+    ("idle", IDLE, 0),
+    ("uniform", CALM, 20_000_000),
+    ("zipf", ZIPF, 30_000_000),
+    ("records", RECORDS, 10_000_000),
+)
+"""What a VM is called, does, and at which rate: four of them share a wire."""
+
+AT_ONCE = (1, 2)
+WITHIN_S, FORETOLD_WITHIN_S = 120.0, 30.0
+
+
+@dataclass(frozen=True, slots=True)
+class Drained:
+    """One drain: what was foretold of it beside what came."""
+
+    at_once: int
+    told: dict[str, float]
+    told_order: tuple[str, ...]
+    took_s: float
+    order: tuple[str, ...]
+    errors: dict[str, float]
+    """Of each VM's own migration: how far its time was off, as a share of it."""
+
+    @property
+    def error(self) -> float:
+        return abs(self.told["likely"] - self.took_s) / self.took_s
+
+    @property
+    def is_within(self) -> bool:
+        return self.told["least"] <= self.took_s <= self.told["most"]
+
+
+@dataclass(slots=True)
+class Drains:
+    """All of them, by how many VMs moved at once."""
+
+    vm_bytes: int
+    found: dict[int, list[Drained]] = field(default_factory=lambda: {n: [] for n in AT_ONCE})
+
+    def as_data(self) -> dict[str, Any]:
+        return {
+            "vm_bytes": self.vm_bytes,
+            "drains": [asdict(one) for some in self.found.values() for one in some],
+        }
+
+
+async def drains(
+    memory_bytes: int, rounds: int, folder: Path, note: Callable[[str], None]
+) -> Drains:
+    """`rounds` of each, in turns; in between the VMs go back without a limit."""
+    result = Drains(max(VM_BYTES_MIN, memory_bytes // VM_SHARE))
+    room = format_size(result.vm_bytes * (len(LOADS) + 1))
+    topology = topology_of(NODES, memory=room, delay="1s", more="personality: 2012r2\n")
+    async with running(topology, Home(folder / "home")) as cluster:
+        for name, load, rate in LOADS:
+            words = Load(load.name, load.kind, rate, load.set_bytes).workload(result.vm_bytes)
+            await cluster.create(name, str(result.vm_bytes), DRAINED, words)
+        for number in range(rounds):
+            for at_once in AT_ONCE if number % 2 == 0 else reversed(AT_ONCE):
+                note(f"drain, round {number + 1} of {rounds}: {at_once} at once")
+                result.found[at_once].append(await _drained(cluster, at_once))
+                await _back(cluster)
+    return result
+
+
+async def _drained(cluster: Cluster, at_once: int) -> Drained:
+    await cluster.api.patch("/cluster/properties", {"MigrationsPerNode": at_once})
+    await cluster.api.patch("/networks/migration", {"migration_rate": WIRE})
+    told = await _foretold(cluster)
+    known = {row["attempt"] for row in await cluster.api.get("/attempts")}
+    began = boottime()
+    await cluster.api.post(f"/nodes/{DRAINED}/pause", {"drain": True})
+    await until("the drain did not end", lambda: _is_empty(cluster), WITHIN_S)
+    took_s = boottime() - began
+    rows = [row for row in await cluster.api.get("/attempts") if row["attempt"] not in known]
+    done = sorted((row for row in rows if row["outcome"] == "completed"), key=_number)
+    if len(done) < len(LOADS):
+        raise LabError(f"{len(done)} of {len(LOADS)} VMs were moved by a migration")
+    records = [await cluster.ended(row["attempt"]) for row in done]
+    return Drained(
+        at_once,
+        {name: float(figure) for name, figure in told["total_s"].items()},
+        tuple(told["order"]),
+        took_s,
+        tuple(str(record["vm"]) for record in records),
+        {str(record["vm"]): _error(record) for record in records if record["predicted"]},
+    )
+
+
+async def _foretold(cluster: Cluster) -> dict[str, Any]:
+    try:
+        async with asyncio.timeout(FORETOLD_WITHIN_S):
+            told: dict[str, Any] = await cluster.api.post(f"/nodes/{DRAINED}/estimate", {})
+            return told
+    except TimeoutError:
+        raise LabError(f"the drain was not foretold within {FORETOLD_WITHIN_S:g} s") from None
+
+
+def _number(row: dict[str, Any]) -> int:
+    return int(row["attempt"])
+
+
+def _error(record: dict[str, Any]) -> float:
+    told = float(record["predicted"]["total_s"])
+    return abs(told - float(record["total_s"])) / float(record["total_s"])
+
+
+async def _is_empty(cluster: Cluster) -> bool | None:
+    rows = await cluster.api.get("/vms")
+    gone = all(row["node"] != DRAINED and row["state"] == "Online" for row in rows)
+    return True if gone else None
+
+
+async def _back(cluster: Cluster) -> None:
+    """All VMs at home again, one after the other, and time for their guests to settle."""
+    await cluster.api.patch("/networks/migration", {"migration_rate": 0})
+    await cluster.api.post(f"/nodes/{DRAINED}/resume", {})
+    await cluster.until_node(DRAINED, "Up")
+    for name, _, _ in LOADS:
+        record = await cluster.ended(await cluster.migrate(name, DRAINED))
+        if record["outcome"] != "completed":
+            raise LabError(f"{name} did not come back: {record['reason']}")
+        await cluster.online(name)
+    await asyncio.sleep(1.0)
+
+
+def as_table(found: Drains) -> rich.table.Table:
+    size = format_size(found.vm_bytes)
+    table = rich.table.Table(
+        title=f"A drain of {len(LOADS)} VMs of {size} over a wire of 1 Gbit/s",
+        caption="median (least to most); errors are shares of what was measured",
+    )
+    table.add_column("at once")
+    heads = ("drains", "took, s", "foretold, s", "error", "within bounds", "in the foretold order")
+    for heading in (*heads, "error of each VM", "beside the first"):
+        table.add_column(heading, justify="right")
+    first = [one.took_s for one in found.found[AT_ONCE[0]]]
+    for at_once, some in found.found.items():
+        if some:
+            table.add_row(str(at_once), *_cells(some, first))
+    return table
+
+
+def _cells(some: Sequence[Drained], first: Sequence[float]) -> list[str]:
+    took = [one.took_s for one in some]
+    each = [error for one in some for error in one.errors.values()]
+    return [
+        str(len(some)),
+        str(Spread.of(took)),
+        str(Spread.of(one.told["likely"] for one in some)),
+        str(Spread.of(one.error for one in some)),
+        f"{sum(one.is_within for one in some)} of {len(some)}",
+        f"{sum(one.order == one.told_order for one in some)} of {len(some)}",
+        short(Spread.of(each).median) if each else "",
+        str(Spread.of(ratios(took, first))),
+    ]

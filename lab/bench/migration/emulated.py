@@ -1,0 +1,111 @@
+"""Migrations over an emulated wire of 1 Gbit/s, beside what theory says of such a wire.
+
+Every fabric that can be had here has its turn. The guest writes pages of a set at random, so a
+round that lasts T seconds leaves W(1 - exp(-DT/W)) bytes of a set of W, written at D bytes a second
+(the writable working set of Clark et al., Live Migration of Virtual Machines, NSDI 2005).
+"""
+
+import math
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+import rich.table
+
+from lab.bench.figures import Spread, short
+from lab.bench.loads import CALM, Load
+from lab.bench.migration.comparisons import Case
+from lab.bench.moving import NODES, ROOM, Field
+from lab.cluster import ANY_PORT, running, topology_of
+from lab.errors import LabError
+from lab.fabric.layout import Fabric
+from lab.home import Home
+from lab.links.chances import SEGMENT_BYTES
+from lab.netns.fabric import Netns
+from lab.relay.wires import SEGMENT_HEADERS_BYTES
+from lab.topology.topology import Topology
+from protocol.names import PAGE_BYTES
+from protocol.workload import format_size
+
+NETWORK = "migration"
+BYTES_PER_S = 125_000_000
+PAGE_BYTES_PER_S = BYTES_PER_S * SEGMENT_BYTES / (SEGMENT_BYTES + SEGMENT_HEADERS_BYTES)
+"""What a wire of 1 Gbit/s carries besides headers."""
+
+WITHIN = 0.1
+ROUNDS_MAX = 5
+"""Each migration takes ten seconds, and one is like the other."""
+
+
+def reckoned_s(memory_bytes: int, load: Load) -> float:
+    """How long all rounds take together, until one has less than a page to send."""
+    size, left = load.in_memory(memory_bytes), float(memory_bytes)
+    total_s = 0.0
+    while left >= PAGE_BYTES:
+        seconds = left / PAGE_BYTES_PER_S
+        total_s += seconds
+        left = -size * math.expm1(-load.rate_bytes_per_s * seconds / size) if load.writes else 0.0
+    return total_s
+
+
+@dataclass(slots=True)
+class Emulated:
+    """Seconds of each migration by the fabric that made the wire, and why one made none."""
+
+    reckoned_s: float
+    totals_s: dict[str, list[float]] = field(default_factory=dict)
+    missing: dict[str, str] = field(default_factory=dict)
+
+    def verdict(self, fabric: str) -> str:
+        off = Spread.of(self.totals_s[fabric]).median / self.reckoned_s - 1
+        return f"{'held' if abs(off) <= WITHIN else 'missed'}: {off * 100:+.1f} %"
+
+    def as_data(self) -> dict[str, Any]:
+        return {
+            "reckoned_s": self.reckoned_s,
+            "totals_s": self.totals_s,
+            "missing": self.missing,
+        }
+
+
+async def emulated(
+    memory_bytes: int, rounds: int, folder: Path, note: Callable[[str], None]
+) -> Emulated:
+    """All migrations on one fabric, then all on the next."""
+    found = Emulated(reckoned_s(memory_bytes, CALM))
+    fabrics: tuple[Fabric, ...] = (ANY_PORT, Netns())
+    for fabric in fabrics:
+        try:
+            async with running(
+                topology(memory_bytes), Home(folder / fabric.name), None, fabric
+            ) as cluster:
+                place = Field(cluster, memory_bytes)
+                for number in range(min(rounds, ROUNDS_MAX)):
+                    note(f"{fabric.name}, migration {number + 1}")
+                    moved = await place.migrated(Case("emulated", CALM))
+                    found.totals_s.setdefault(fabric.name, []).append(moved.total_s)
+        except LabError as error:
+            found.missing[fabric.name] = str(error)
+    return found
+
+
+def topology(memory_bytes: int) -> Topology:
+    plain = topology_of(len(NODES), memory=format_size(memory_bytes + ROOM), delay="1s")
+    wire = plain.networks[NETWORK].model_copy(update={"rate": BYTES_PER_S})
+    return plain.model_copy(update={"networks": {**plain.networks, NETWORK: wire}})
+
+
+def as_table(memory_bytes: int, found: Emulated) -> rich.table.Table:
+    memory = format_size(memory_bytes)
+    missing = [f"{fabric}: {why}" for fabric, why in found.missing.items()]
+    table = rich.table.Table(
+        title=f"{memory} over an emulated wire of 1 Gbit/s, {CALM.name}", caption="\n".join(missing)
+    )
+    table.add_column("fabric")
+    for heading in ("total, s", "reckoned, s", f"within {WITHIN * 100:.0f} %"):
+        table.add_column(heading, justify="right")
+    for fabric, totals_s in found.totals_s.items():
+        spread = str(Spread.of(totals_s))
+        table.add_row(fabric, spread, short(found.reckoned_s), found.verdict(fabric))
+    return table

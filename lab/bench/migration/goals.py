@@ -1,0 +1,170 @@
+"""What migrations must hold, each as a share or a limit, and what is measured for it."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from lab.bench.figures import Spread, short
+from lab.bench.loads import CALM, EMPTY, FAST, LOADS, RECORDS, TEXT
+from lab.bench.migration.comparisons import WIRE, Case, Comparison
+from lab.bench.qemu.qmp import MULTIFD, PLAIN, POST_COPY, POST_COPY_LINUX, TIGHT, TIGHT_LINUX
+
+OURS, CHECKED = "hvlab, 1 stream, checksums", "hvlab, 2 streams, checksums"
+FASTEST = "hvlab, 2 streams, no checksums"
+PRE, POST = "hvlab, pre-copy", "hvlab, post-copy"
+DOWNTIME = {"downtime": "5ms"}
+WIRED = {"rate": WIRE}
+
+
+@dataclass(frozen=True, slots=True)
+class Goal:
+    """One row: `limit` is the most that may be, or with `at_least` the least."""
+
+    name: str
+    limit: float
+    unit: str = "x"
+    at_least: bool = False
+    worst: bool = False
+    """All figures must hold it, not their median alone."""
+
+    @property
+    def wanted(self) -> str:
+        return f"{'at least' if self.at_least else 'at most'} {short(self.limit)} {self.unit}"
+
+
+@dataclass(frozen=True, slots=True)
+class Row:
+    """What was measured for a goal; `missing` says why nothing was."""
+
+    goal: Goal
+    figures: Sequence[float] = ()
+    missing: str = ""
+    beside: str = ""
+    """What is shown with it and not asked for."""
+
+    def with_beside(self, *notes: str) -> "Row":
+        return replace(self, beside="; ".join(note for note in (self.beside, *notes) if note))
+
+    @property
+    def figure(self) -> float:
+        spread = Spread.of(self.figures)
+        if self.goal.worst:
+            return spread.least if self.goal.at_least else spread.most
+        return spread.median
+
+    @property
+    def is_held(self) -> bool:
+        if not self.figures:
+            return False
+        limit = self.goal.limit
+        return self.figure >= limit if self.goal.at_least else self.figure <= limit
+
+    @property
+    def verdict(self) -> str:
+        if not self.figures:
+            return f"not available: {self.missing}"
+        if self.is_held:
+            return "held"
+        off = abs(self.figure - self.goal.limit)
+        share = f", {off / self.goal.limit * 100:.0f} %" if self.goal.limit else ""
+        return f"missed by {short(off)} {self.goal.unit}{share}"
+
+    @property
+    def cells(self) -> tuple[str, ...]:
+        goal, count = self.goal, str(len(self.figures))
+        measured = f"{Spread.of(self.figures)} {goal.unit}" if self.figures else ""
+        return goal.name, goal.wanted, measured, count, self.verdict, self.beside
+
+    def as_data(self) -> dict[str, Any]:
+        return {
+            "name": self.goal.name,
+            "wanted": self.goal.wanted,
+            "figures": list(self.figures),
+            "held": self.is_held,
+            "verdict": self.verdict,
+            "beside": self.beside,
+        }
+
+
+OVER_VM = Goal("memory of an agent over its VM's", 64.0, "MiB", worst=True)
+
+TOTAL = Comparison(
+    "total",
+    "an idle guest beside QEMU; zero pages are looked for in all of them",
+    (
+        Case(OURS, travel={"streams": 1, "checksum": True}),
+        Case(FASTEST, travel={"streams": 2, "checksum": False}),
+        Case(CHECKED, travel={"streams": 2, "checksum": True}),
+        *(Case(way.name, qemu=way) for way in (PLAIN, MULTIFD)),
+    ),
+)
+BLACKOUT = Comparison(
+    "blackout",
+    "a guest that writes 20 MB/s over 64 MiB, beside QEMU",
+    (
+        Case(PRE, CALM, "downtime", DOWNTIME),
+        *(Case(way.name, CALM, qemu=way) for way in (TIGHT_LINUX, TIGHT, PLAIN)),
+    ),
+)
+POSTED = Comparison(
+    "post-copy",
+    "post-copy of a guest that writes 20 MB/s over 64 MiB, beside QEMU's",
+    (
+        Case(POST, CALM, "post-copy:rounds=1", {"downtime": "1ms"}),
+        *(Case(way.name, CALM, qemu=way) for way in (POST_COPY, POST_COPY_LINUX)),
+    ),
+)
+FAST_WRITER = Comparison(
+    "fast-writer",
+    "a guest that writes 1 GB/s over 512 MiB",
+    (Case("no checksums", FAST, "downtime", {"downtime": "15ms", "checksum": False}),),
+)
+PACKED_TEXT = Comparison(
+    "text",
+    "memory full of text over 1 Gbit/s, packed and not",
+    (
+        Case("off", TEXT, travel=WIRED),
+        Case("auto", TEXT, travel={**WIRED, "compress": "auto"}),
+        Case("auto, 2 streams", TEXT, travel={**WIRED, "compress": "auto", "streams": 2}),
+    ),
+)
+PACKED_RANDOM = Comparison(
+    "random",
+    "random memory over 1 Gbit/s, packed and not",
+    (Case("off", travel=WIRED), Case("auto", travel={**WIRED, "compress": "auto"})),
+)
+DELTAS = Comparison(
+    "delta",
+    "hot pages of which 64 bytes change, over 1 Gbit/s",
+    (
+        # Who looks again leaves hot pages out of round 0: later rounds would send them first.
+        Case("delta", RECORDS, travel={**WIRED, "delta": "64MiB", "marking": "sent"}),
+        Case("delta, peek", RECORDS, travel={**WIRED, "delta": "64MiB", "marking": "peek"}),
+        Case("no delta", RECORDS, travel={**WIRED, "marking": "sent"}),
+    ),
+)
+FORECASTS = Comparison(
+    "forecast",
+    "the named loads over 1 Gbit/s, predicted and measured",
+    tuple(Case(load.name, load, travel=WIRED, asked_before=True) for load in LOADS),
+)
+TIMED = (TOTAL, BLACKOUT, POSTED, FAST_WRITER, PACKED_TEXT, PACKED_RANDOM, DELTAS, FORECASTS)
+VERIFIED = Comparison(
+    "verify",
+    "every case once more, with both memories compared at the switch, which takes its time",
+    (
+        *(
+            replace(case, name=f"{timed.name}: {case.name}", verify="full", asked_before=False)
+            for timed in TIMED
+            for case in timed.cases
+            if case.qemu is None
+        ),
+        Case("written, 2 streams", CALM, "downtime", {**DOWNTIME, "streams": 2}, "full"),
+        Case("written and packed", CALM, "downtime", {**DOWNTIME, "compress": "zstd"}, "full"),
+        Case("written, deltas", CALM, "downtime", {**DOWNTIME, "delta": "64MiB"}, "full"),
+        Case("zero pages, 2 streams", EMPTY, travel={"streams": 2}, verify="full"),
+        Case("packed hard", TEXT, travel={"compress": "zstd", "level": 9}, verify="full"),
+    ),
+    rounds_max=2,
+)
+COMPARISONS = (*TIMED, VERIFIED)

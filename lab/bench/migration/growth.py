@@ -1,0 +1,106 @@
+"""What must not grow with a VM's memory: a small VM and a large one move in turns."""
+
+import sys
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+from agent.memory.io.guest_memory import available_bytes
+from lab.bench.cluster.ticking_agent import Ring
+from lab.bench.figures import Spread, rank, ratios
+from lab.bench.migration.comparing import Note
+from lab.bench.migration.comparisons import Case
+from lab.bench.migration.goals import BLACKOUT, OVER_VM, Goal, Row
+from lab.bench.moving import Ground, Measured
+from lab.deploy.launch import Programs
+from lab.errors import LabError
+from lab.recording.worker_probe import boottime
+from protocol.workload import format_size
+
+LARGE_TIMES = 8
+KEEP_FREE_BYTES = 2 << 30
+
+GOODPUT = Goal("goodput of a large VM beside a small one's", 0.85, at_least=True)
+LAG = Goal("event loop of both agents during migrations, p99 of a 2 ms ticker", 20.0, "ms")
+
+IDLE = Case("idle", verify="full")
+WRITING = replace(BLACKOUT.cases[0], verify="full")
+
+
+@dataclass(slots=True)
+class Series:
+    """Migrations of one VM. `late_s`: for each, the ticks of every agent that has a ticker."""
+
+    memory_bytes: int
+    runs: list[Measured] = field(default_factory=list)
+    late_s: list[list[list[float]]] = field(default_factory=list)
+
+    def row(self, goal: Goal, figures: list[float], beside: str = "") -> Row:
+        named = replace(goal, name=f"{goal.name}, {format_size(self.memory_bytes)}")
+        return Row(named, figures, beside=beside)
+
+
+def large_bytes(small_bytes: int, free_bytes: int) -> int:
+    """Eight times as much, or less where two of those have no room beside the small VM.
+
+    LabError if not even twice as much has.
+    """
+    times = min(LARGE_TIMES, (free_bytes - KEEP_FREE_BYTES - small_bytes) // (2 * small_bytes))
+    if times < 2:
+        raise LabError(f"There is no room here for two VMs of {format_size(2 * small_bytes)}.")
+    return times * small_bytes
+
+
+async def in_turns(
+    case: Case, small_bytes: int, rounds: int, folder: Path, note: Note
+) -> tuple[Series, Series]:
+    """The small VM and the large one, each in a lab of its own; a ticker runs where guests write.
+
+    LabError if a migration fails, as one does whose two memories differ.
+    """
+    small, large = Series(small_bytes), Series(large_bytes(small_bytes, available_bytes()))
+    async with (
+        _ground(case, small, folder / "small") as one,
+        _ground(case, large, folder / "large") as other,
+    ):
+        turns = [(small, one, folder / "small"), (large, other, folder / "large")]
+        for number in range(rounds):
+            for series, ground, place in turns:
+                note(f"{format_size(series.memory_bytes)}, round {number + 1} of {rounds}")
+                await (await ground.field()).prepare(case.load)
+                began_s = boottime()
+                series.runs.append(await ground.migrated(case))
+                rings = [Ring(path) for path in place.glob("ticks/*")]
+                series.late_s.append([ring.late_s(began_s, boottime()) for ring in rings])
+            turns.reverse()
+    return small, large
+
+
+def _ground(case: Case, series: Series, folder: Path) -> Ground:
+    if not case.load.writes:
+        return Ground(series.memory_bytes, folder)
+    (folder / "ticks").mkdir(parents=True)
+    agent = (sys.executable, "-m", "lab.bench.cluster.ticking_agent", str(folder / "ticks"))
+    return Ground(series.memory_bytes, folder, Programs(agent=agent))
+
+
+def goodput_rows(small: Series, large: Series) -> list[Row]:
+    """Of round 0, each migration beside the one of the same round."""
+    mine, theirs = ([run.goodput_bytes_per_s for run in one.runs] for one in (large, small))
+    beside = f"{Spread.of(mine).times(1e-9)} GB/s beside {Spread.of(theirs).times(1e-9)}"
+    return [large.row(GOODPUT, ratios(mine, theirs), beside), _memory_row(large, "idle")]
+
+
+def lag_rows(small: Series, large: Series) -> list[Row]:
+    """Each figure is of the agent that was worse in a migration."""
+    return [_lag_row(small), _lag_row(large), _memory_row(large, "writing")]
+
+
+def _lag_row(series: Series) -> Row:
+    figures = [max(rank(late, 0.99) for late in agents) * 1e3 for agents in series.late_s]
+    worst_s = max(max(late) for agents in series.late_s for late in agents)
+    return series.row(LAG, figures, f"the latest tick of all: {worst_s * 1e3:.1f} ms")
+
+
+def _memory_row(series: Series, guest: str) -> Row:
+    goal = replace(OVER_VM, name=f"{OVER_VM.name}, guest {guest}")
+    return series.row(goal, [run.most_over_mib for run in series.runs])

@@ -1,0 +1,155 @@
+"""What a migration and the file data of a shared volume do to each other on the network they share.
+
+A guest writes its disk through the volume's owner, as fast as it may, over the network that carries
+CSV; another VM moves over the same network, without a limit and as over a wire of 1 Gbit/s.
+"""
+
+import asyncio
+from collections.abc import Callable
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+from typing import Any
+
+import rich.table
+
+from lab.bench.figures import Spread, ratios
+from lab.bench.loads import CALM
+from lab.bench.migration.comparisons import WIRE
+from lab.bench.storage.guest_io import (
+    ENTRY_BYTES,
+    FAST,
+    WITHIN_S,
+    create_guest,
+    guest_of,
+    owner_of,
+    redirect,
+)
+from lab.cluster import Cluster, running
+from lab.errors import LabError
+from lab.home import Home
+from lab.recording.worker_probe import boottime
+from lab.topology.topology import Topology, parse_topology
+from protocol.workload import format_size
+
+NODES = ("node1", "node2", "node3")
+MOVED = "moved"
+VM_SHARE = 4
+VM_BYTES_MIN = 16 << 20
+ALONE_S = 2.0
+RATES = {"no limit": 0, "1 Gbit/s": 118_000_000}
+
+
+@dataclass(slots=True)
+class Beside:
+    """With one limit: bytes per second of the disk's guest, and the migrations of the other."""
+
+    disk_alone: list[float] = field(default_factory=list)
+    disk_beside: list[float] = field(default_factory=list)
+    total_alone_s: list[float] = field(default_factory=list)
+    total_beside_s: list[float] = field(default_factory=list)
+    blackout_alone_s: list[float] = field(default_factory=list)
+    blackout_beside_s: list[float] = field(default_factory=list)
+
+
+@dataclass(slots=True)
+class Interference:
+    """By the migration's limit."""
+
+    vm_bytes: int
+    found: dict[str, Beside] = field(default_factory=lambda: {name: Beside() for name in RATES})
+
+    def as_data(self) -> dict[str, Any]:
+        return asdict(self)
+
+
+def topology(vm_bytes: int) -> Topology:
+    nodes = ", ".join(f"{node}: {{memory: {format_size(vm_bytes + (64 << 20))}}}" for node in NODES)
+    return parse_topology(
+        "name: bench-interference\n"
+        "timing: {delay: 1s, threshold: 5}\n"
+        "networks:\n"
+        "  management: {subnet: 10.0.1.0/24, gateway: true}\n"
+        "  csv: {subnet: 10.0.2.0/24, metric: 900}\n"
+        "  storage: {subnet: 10.0.8.0/24, role: None}\n"
+        f"nodes: {{{nodes}}}\n"
+        "coordinator: {networks: [management, csv]}\n"
+        "san: {luns: [{name: data1, size: 2GiB, use: volume}]}\n"
+    )
+
+
+async def interference(
+    memory_bytes: int, rounds: int, folder: Path, note: Callable[[str], None]
+) -> Interference:
+    """Each round: the migrations alone, then the disk alone, then the migrations beside it."""
+    result = Interference(max(VM_BYTES_MIN, memory_bytes // VM_SHARE))
+    async with running(topology(result.vm_bytes), Home(folder / "home")) as cluster:
+        await cluster.api.put("/migration-networks", {"order": ["csv"], "exclude": []})
+        owner = await owner_of(cluster)
+        writer = next(node for node in NODES if node != owner)
+        here = next(node for node in NODES if node != writer)
+        workload = CALM.workload(result.vm_bytes)
+        await cluster.create(MOVED, str(result.vm_bytes), here, workload)
+        await create_guest(cluster, FAST, writer)
+        await redirect(cluster, on=True)
+        for number in range(rounds):
+            note(f"interference, round {number + 1} of {rounds}")
+            await _round(cluster, result, writer)
+    return result
+
+
+async def _round(cluster: Cluster, result: Interference, writer: str) -> None:
+    await cluster.api.post(f"/vms/{FAST}/stop", {})
+    for name, rate in RATES.items():
+        record = await _moved(cluster, rate, writer)
+        result.found[name].total_alone_s.append(record["total_s"])
+        result.found[name].blackout_alone_s.append(record["blackout_s"])
+    await cluster.api.post(f"/vms/{FAST}/start", {})
+    await cluster.online(FAST, 0, within_s=WITHIN_S)
+    with guest_of(cluster, FAST) as guest:
+        for name, rate in RATES.items():
+            beside = result.found[name]
+            began, before = boottime(), guest.steps
+            await asyncio.sleep(ALONE_S)
+            now, after = boottime(), guest.steps
+            beside.disk_alone.append((after - before) * ENTRY_BYTES / (now - began))
+            record = await _moved(cluster, rate, writer)
+            wrote = (guest.steps - after) * ENTRY_BYTES
+            beside.disk_beside.append(wrote / (boottime() - now))
+            beside.total_beside_s.append(record["total_s"])
+            beside.blackout_beside_s.append(record["blackout_s"])
+
+
+async def _moved(cluster: Cluster, rate_bytes_per_s: int, writer: str) -> dict[str, Any]:
+    """Between the two nodes on which the disk's guest does not run."""
+    here = (await cluster.vm(MOVED))["node"]
+    there = next(node for node in NODES if node not in (here, writer))
+    body = {"to": there, "rate": f"{rate_bytes_per_s}B/s"} if rate_bytes_per_s else {"to": there}
+    begun = await cluster.api.post(f"/vms/{MOVED}/migrate", body)
+    record = await cluster.ended(begun["attempt"], WITHIN_S)
+    if record["outcome"] != "completed":
+        raise LabError(f"a migration to measure ended {record['outcome']}: {record['reason']}")
+    if record["network"] != "csv":
+        raise LabError(f"it was to go over csv, and went over {record['network']}")
+    await cluster.online(MOVED, off=here)
+    return record
+
+
+def as_table(found: Interference) -> rich.table.Table:
+    size = format_size(found.vm_bytes)
+    table = rich.table.Table(
+        title=f"A VM of {size} moves over the network that carries a volume's file data",
+        caption=f"median (least to most); 1 Gbit/s is a limit of {WIRE} on the migration",
+    )
+    table.add_column("migration's limit")
+    for heading in ("what", "alone", "beside the other", "beside / alone"):
+        table.add_column(heading, justify="right")
+    for name, one in found.found.items():
+        rows = (
+            ("disk through its owner, MB/s", one.disk_alone, one.disk_beside, 1e-6),
+            ("migration's total, s", one.total_alone_s, one.total_beside_s, 1.0),
+            ("blackout, ms", one.blackout_alone_s, one.blackout_beside_s, 1e3),
+        )
+        for what, alone, beside, factor in rows:
+            pair = [str(Spread.of(each).times(factor)) for each in (alone, beside)]
+            table.add_row(name, what, *pair, str(Spread.of(ratios(beside, alone))))
+    return table

@@ -1,0 +1,341 @@
+"""How fast pages move: A against B on this machine, in turns, as ratios with their spread.
+
+A machine that is slow for a while is slow for both sides of a ratio; single figures in bytes per
+second say more about the machine's mood than about the program.
+"""
+
+import concurrent.futures
+import multiprocessing
+import multiprocessing.connection
+import os
+import queue
+import resource
+import socket
+import statistics
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
+from dataclasses import dataclass, field
+from typing import Any
+
+import numpy as np
+import rich.table
+
+from agent.memory.io.dirty_tracker import KernelTracker
+from agent.memory.io.guest_memory import VmMemory
+from agent.memory.io.uffd_write_protect import PagemapScan, track_writes
+from agent.memory.page_runs import Runs, all_pages, batches, minus, runs_from_map, stripes
+from agent.migration.stream.batches import PAGES_MAX
+from agent.migration.stream.io.connection import CONGESTION_CONTROL, VECTORS_MAX, Stream
+from agent.migration.stream.io.pages import sums_in, vectors_of
+from agent.migration.stream.io.receiver import PageReceiver, RoundReceived
+from agent.migration.stream.io.sender import STRIPE_PAGES, PageSender
+from agent.vm.io.fill import filled
+from protocol.names import PAGE_BYTES, AttemptId, Fill
+
+PIECE_BYTES = 1024 * 1024
+GIB = 1024**3
+WIPED = 0xA5A5_A5A5_A5A5_A5A5
+SCATTERED_SHARE = 0.1
+ATTEMPT = AttemptId(1)
+DEADLINE_S = 60.0
+COMPARED_PAGES = 4096
+
+
+Socks = list[socket.socket]
+Ends = tuple[VmMemory, VmMemory]
+Sending = Callable[[Socks, VmMemory, Runs, VmMemory], None]
+"""The last is the same memory as its guest maps it, where writes are tracked."""
+
+Receiving = Callable[[Socks, VmMemory], None]
+
+
+@dataclass(frozen=True, slots=True)
+class Way:
+    """One way to bring pages from a process to another; the first of a part is its measure."""
+
+    name: str
+    send: Sending
+    receive: Receiving
+    streams: int = 1
+    scattered: bool = False
+
+
+@dataclass(slots=True)
+class Result:
+    """What a way took, one figure for each interleaved round."""
+
+    way: Way
+    bytes_per_s: list[float] = field(default_factory=list)
+    ratios: list[float] = field(default_factory=list)
+    cpu_s_per_gib: list[float] = field(default_factory=list)
+
+
+# The ways
+
+
+def send_bare(socks: Socks, memory: VmMemory, runs: Runs, guest: VmMemory) -> None:
+    """What any program does that sends a buffer and knows nothing of pages."""
+    socks[0].setsockopt(socket.IPPROTO_TCP, socket.TCP_CONGESTION, CONGESTION_CONTROL)
+    for start in range(0, memory.memory_bytes, PIECE_BYTES):
+        socks[0].sendall(memory.view[start : start + PIECE_BYTES])
+
+
+def receive_bare(socks: Socks, memory: VmMemory) -> None:
+    got = 0
+    while got < memory.memory_bytes:
+        count = socks[0].recv_into(memory.view[got : got + PIECE_BYTES])
+        assert count, "the sender went away"
+        got += count
+
+
+def send_pages(socks: Socks, memory: VmMemory, runs: Runs, guest: VmMemory) -> None:
+    sender = PageSender(socks, memory, ATTEMPT, checked=False)
+    sender.send_round(0, runs, zero_check=False, stop=threading.Event())
+    # Not closed: one stream's end would be news to the receiver while it reads the other.
+
+
+def send_checked_pages(socks: Socks, memory: VmMemory, runs: Runs, guest: VmMemory) -> None:
+    """With a checksum on every batch, a look for zero pages, and looks at what a guest wrote."""
+    tracker = KernelTracker(os.getpid(), guest.address, guest.pages)
+    PageSender(socks, memory, ATTEMPT).send_round(
+        0,
+        runs,
+        zero_check=True,
+        stop=threading.Event(),
+        ready=lambda batch: minus(batch, tracker.peek(batch)),
+        written=tracker.peek,
+    )
+
+
+def receive_pages(socks: Socks, memory: VmMemory) -> None:
+    arrivals: queue.Queue[object] = queue.Queue()
+    fresh = np.ones(memory.pages, dtype=np.bool_)
+    receivers = [
+        PageReceiver(sock, memory, ATTEMPT, on_arrival=arrivals.put, fresh=fresh, stream_no=number)
+        for number, sock in enumerate(socks, 1)
+    ]
+    for receiver in receivers:
+        receiver.start()
+    for _ in receivers:
+        arrival = arrivals.get(timeout=DEADLINE_S)
+        assert isinstance(arrival, RoundReceived), arrival
+    for receiver in receivers:
+        receiver.close()
+
+
+def each_its_part(send: bool, scattered: bool) -> Callable[..., None]:
+    """What the kernel, and reading the bytes once, leave to any program: every stream has a thread
+    that moves its part of the pages and does nothing else, but sum up what is not scattered.
+    """
+
+    def move(sock: socket.socket, memory: VmMemory, share: Runs) -> None:
+        stream = Stream(sock, DEADLINE_S)
+        for piece in batches(share, VECTORS_MAX if scattered else PAGES_MAX):
+            if send and not scattered:
+                sums_in(memory.array, piece)
+                for start, count in zip(piece.starts.tolist(), piece.counts.tolist(), strict=True):
+                    stream.send_file(memory.fd, start * PAGE_BYTES, count * PAGE_BYTES)
+            else:
+                call = stream.send_vectors if send else stream.receive_vectors
+                call(vectors_of(piece, memory.array))
+            if not send and not scattered:
+                sums_in(memory.array, piece)
+
+    def move_all(socks: Socks, memory: VmMemory, *_: object) -> None:
+        runs = some_pages(memory.pages) if scattered else all_pages(memory.pages)
+        shares = stripes(runs, len(socks), STRIPE_PAGES)
+        with concurrent.futures.ThreadPoolExecutor(len(socks)) as pool:
+            list(pool.map(move, socks, [memory] * len(socks), shares))
+
+    return move_all
+
+
+def bound(name: str, streams: int, *, scattered: bool = False) -> Way:
+    ends = [each_its_part(send, scattered) for send in (True, False)]
+    return Way(name, ends[0], ends[1], streams, scattered)
+
+
+PAGE_PATH = (
+    Way("bare loop, 1 MiB", send_bare, receive_bare),
+    Way("pages, 1 stream", send_pages, receive_pages),
+    Way("pages, 2 streams", send_pages, receive_pages, streams=2),
+    Way("checked, 1 stream", send_checked_pages, receive_pages),
+    Way("checked, 2 streams", send_checked_pages, receive_pages, streams=2),
+    Way("10 %, 1 stream", send_pages, receive_pages, scattered=True),
+    Way("10 %, 2 streams", send_pages, receive_pages, streams=2, scattered=True),
+    bound("bound: sums and no protocol, 1 stream", 1),
+    bound("bound: sums and no protocol, 2 streams", 2),
+    bound("bound: vectors and no protocol, 10 %, 2 streams", 2, scattered=True),
+)
+
+
+# One transfer, between two processes
+
+
+@dataclass(frozen=True, slots=True)
+class Moment:
+    """When one end of a transfer began and ended, on the machine's clock, and the CPU it took."""
+
+    began: float
+    ended: float
+    cpu_s: float
+
+
+def measure(way: Way, ends: Ends, runs: Runs) -> tuple[float, float]:
+    """Seconds from the first byte sent to the last byte in place, and CPU seconds of both ends."""
+    source, target = ends
+    server = socket.create_server(("127.0.0.1", 0), backlog=way.streams)
+
+    def send() -> tuple[Socks, Callable[[], None]]:
+        socks = [socket.create_connection(server.getsockname()) for _ in range(way.streams)]
+        source.populate()
+        guest = VmMemory(source.fd, source.memory_bytes)
+        guest.map_populated(lambda _: True)
+        track_writes(guest.address, guest.memory_bytes)
+        PagemapScan(os.getpid(), guest.address, guest.pages).written(protect=True)
+        return socks, lambda: way.send(socks, source, runs, guest)
+
+    def receive() -> tuple[Socks, Callable[[], None]]:
+        socks = [server.accept()[0] for _ in range(way.streams)]
+        target.populate()
+        return socks, lambda: way.receive(socks, target)
+
+    with closing(server), _forked(receive) as receiving, _forked(send) as sending:
+        for end in (receiving, sending):
+            _hear(end)  # its memory is mapped and its sockets are connected
+        for end in (receiving, sending):
+            end.send("go")
+        moments: list[Moment] = [_hear(end) for end in (sending, receiving)]
+    sent, received = moments
+    return received.ended - sent.began, sent.cpu_s + received.cpu_s
+
+
+def _hear(end: multiprocessing.connection.Connection) -> Any:
+    if not end.poll(DEADLINE_S):
+        raise TimeoutError(f"one end of a transfer said nothing for {DEADLINE_S:g} s")
+    return end.recv()
+
+
+@contextmanager
+def _forked(
+    prepare: Callable[[], tuple[Socks, Callable[[], None]]],
+) -> Iterator[multiprocessing.connection.Connection]:
+    """A process that prepares, says so, waits for the word, runs, and reports its moments."""
+    fork = multiprocessing.get_context("fork")
+    here, there = fork.Pipe()
+
+    def live() -> None:
+        socks, job = prepare()
+        there.send("ready")
+        there.recv()
+        cpu_s = _cpu_s()
+        began = time.monotonic()
+        job()
+        there.send(Moment(began, time.monotonic(), _cpu_s() - cpu_s))
+        there.recv()  # the sockets stay open until both ends are done
+        for sock in socks:
+            sock.close()
+
+    process = fork.Process(target=live)
+    process.start()
+    there.close()  # the child has its own: if it dies, hearing it ends at once
+    try:
+        yield here
+        here.send("done")
+    except BaseException:
+        process.kill()
+        raise
+    finally:
+        process.join()
+
+
+def _cpu_s() -> float:
+    usage = resource.getrusage(resource.RUSAGE_SELF)
+    return usage.ru_utime + usage.ru_stime
+
+
+def verify(ends: Ends, runs: Runs) -> None:
+    """The sent pages are the same on both sides, and no other page was touched."""
+    source, target = ends
+    sent = runs.to_map(source.pages)
+    for start in range(0, source.pages, COMPARED_PAGES):
+        part = slice(start, start + COMPARED_PAGES)
+        here, there, moved = source.array[part], target.array[part], sent[part]
+        assert np.array_equal(here[moved], there[moved]), f"pages differ from {start} on"
+        assert bool((there[~moved] == WIPED).all()), f"pages were touched from {start} on"
+
+
+# The parts of the benchmark
+
+
+def some_pages(pages: int) -> Runs:
+    return runs_from_map(np.random.default_rng(1).random(pages) < SCATTERED_SHARE)
+
+
+def page_path(memory_bytes: int, rounds: int, note: Callable[[str], None]) -> list[Result]:
+    """Round 0 of a migration and a round of scattered pages, against the bare loop."""
+    results = [Result(way) for way in PAGE_PATH]
+    with (
+        closing(VmMemory.create("bench-source", memory_bytes)) as source,
+        closing(VmMemory.create("bench-target", memory_bytes)) as target,
+    ):
+        note(f"filling {memory_bytes / GIB:g} GiB")
+        source.populate()
+        target.populate()
+        for _ in filled(source, Fill.RANDOM, seed=1):
+            pass
+        some = some_pages(source.pages)
+        whole = all_pages(source.pages)
+        for round_no in range(rounds):
+            note(f"round {round_no + 1} of {rounds}")
+            # Every other round goes backwards, so that no way always follows the same one.
+            for result in results if round_no % 2 == 0 else reversed(results):
+                runs = some if result.way.scattered else whole
+                target.array.fill(WIPED)
+                seconds, cpu_s = measure(result.way, (source, target), runs)
+                verify((source, target), runs)
+                sent_bytes = runs.pages * PAGE_BYTES
+                result.bytes_per_s.append(sent_bytes / seconds)
+                result.cpu_s_per_gib.append(cpu_s * GIB / sent_bytes)
+            for result in results:
+                result.ratios.append(result.bytes_per_s[-1] / results[0].bytes_per_s[-1])
+    return results
+
+
+def spread(figures: list[float]) -> dict[str, float]:
+    return {"median": statistics.median(figures), "min": min(figures), "max": max(figures)}
+
+
+def as_data(results: list[Result]) -> list[dict[str, object]]:
+    return [
+        {
+            "name": result.way.name,
+            "goodput_bytes_per_s": spread(result.bytes_per_s),
+            "ratio": spread(result.ratios),
+            "cpu_s_per_gib": spread(result.cpu_s_per_gib),
+        }
+        for result in results
+    ]
+
+
+def as_table(title: str, results: list[Result]) -> rich.table.Table:
+    table = rich.table.Table(
+        title=title, caption="median (min - max); 10 %: scattered pages; memory compared each time"
+    )
+    table.add_column("way")
+    for heading in ("GB/s", "ratio", "CPU s/GiB"):
+        table.add_column(heading, justify="right")
+    for result in results:
+        columns = (
+            [rate / 1e9 for rate in result.bytes_per_s],
+            result.ratios,
+            result.cpu_s_per_gib,
+        )
+        table.add_row(result.way.name, *map(in_words, columns))
+    return table
+
+
+def in_words(figures: list[float]) -> str:
+    return f"{statistics.median(figures):.2f} ({min(figures):.2f} - {max(figures):.2f})"

@@ -1,0 +1,102 @@
+"""What QEMU can start: itself, and the guests that it migrates, compiled here."""
+
+import os
+import shutil
+import subprocess
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Self
+
+from agent.migration.stream.io.connection import CONGESTION_CONTROL
+from lab.bench.qemu.qmp import QemuLoad, QemuWay, read_version
+from lab.errors import LabError
+
+PROGRAM = "qemu-system-x86_64"
+PACKAGES = "qemu-system-x86 (10 or newer: Debian has it in bookworm-backports), gcc, iproute2"
+LINUX = Path("/usr/local/lib/hvlab/vmlinuz")
+"""Where `make bench-setup` puts a kernel; $HVLAB_QEMU_LINUX names another."""
+
+CONGESTION = CONGESTION_CONTROL.decode()
+_COMPILE = (
+    *("gcc", "-ffreestanding", "-nostdlib", "-static", "-fno-pic", "-fno-pie", "-no-pie"),
+    *("-fno-stack-protector", "-fno-asynchronous-unwind-tables", "-mgeneral-regs-only"),
+    "-Wl,--build-id=none",
+)
+_ALONE = ("-m32", "-march=i686", "-Os", "-Wl,-m,elf_i386", "-Wl,--no-warn-rwx-segments")
+
+
+@dataclass(frozen=True, slots=True)
+class Qemu:
+    """What is installed, and a folder with its guests. `linux`: a kernel, where there is one."""
+
+    program: str
+    version: tuple[int, int]
+    folder: Path
+    own_network: bool
+    linux: Path | None = None
+
+    @classmethod
+    def found(cls, folder: Path) -> Self:
+        """LabError says what to install."""
+        program = shutil.which(os.environ.get("HVLAB_QEMU", PROGRAM))
+        if program is None or shutil.which("gcc") is None:
+            lacks = "gcc" if program else PROGRAM
+            raise LabError(f"There is no {lacks} here: install Debian's {PACKAGES}.")
+        try:
+            import qemu.qmp  # noqa: F401 - of the extra `bench`
+        except ImportError:
+            raise LabError("There is no Python package qemu.qmp: install hvlab[bench].") from None
+        said = subprocess.run([program, "--version"], capture_output=True, text=True, check=True)
+        folder.mkdir(parents=True, exist_ok=True)
+        here = Path(__file__).parent
+        _compile([*_ALONE, f"-Wl,-T,{here / 'qemu_guest.ld'}"], here / "qemu_guest.c", folder)
+        linux = Path(os.environ.get("HVLAB_QEMU_LINUX", LINUX))
+        tools = all(shutil.which(name) for name in ("unshare", "nsenter", "ip"))
+        return cls(
+            program,
+            read_version(said.stdout),
+            folder,
+            tools and os.geteuid() == 0,
+            linux if linux.is_file() and _packed(here / "qemu_init.c", folder) else None,
+        )
+
+    def boot(self, way: QemuWay, load: QemuLoad) -> Sequence[str]:
+        """What the machine starts with; LabError if this way wants a Linux and there is none."""
+        if not way.on_linux:
+            return "-kernel", str(self.folder / "qemu_guest"), "-append", f"guest {load.words}"
+        if self.linux is None:
+            lacks = f"There is no Linux for QEMU's guest at {LINUX}, or no cpio to pack its program"
+            raise LabError(f"{lacks}: `make bench-setup` brings both.")
+        words = f"quiet console=null -- {load.words}"
+        return "-kernel", str(self.linux), "-initrd", str(self.folder / "initrd"), "-append", words
+
+    @property
+    def congestion(self) -> str:
+        if self.own_network:
+            return CONGESTION
+        path = Path("/proc/sys/net/ipv4/tcp_congestion_control")
+        return f"{path.read_text().strip()} (the machine's)"
+
+    @property
+    def name(self) -> str:
+        return f"QEMU {'.'.join(map(str, self.version))} (TCG)"
+
+
+def _compile(options: Sequence[str], source: Path, folder: Path) -> None:
+    words = [*_COMPILE, *options, "-o", str(folder / source.stem), str(source)]
+    done = subprocess.run(words, capture_output=True, text=True)
+    if done.returncode:
+        raise LabError(f"QEMU's guest cannot be compiled: {done.stderr.strip()[:200]}")
+
+
+def _packed(source: Path, folder: Path) -> bool:
+    """Whether its program lies in an archive of the form that Linux starts from."""
+    if shutil.which("cpio") is None:
+        return False
+    _compile(["-m64", "-O2"], source, folder)
+    (folder / source.stem).rename(folder / "init")
+    with (folder / "initrd").open("wb") as archive:
+        words = ["cpio", "--quiet", "-o", "-H", "newc"]
+        subprocess.run(words, cwd=folder, input=b"init\n", stdout=archive, check=True)
+    return True

@@ -1,0 +1,45 @@
+"""With which words a lab's relay is started, and what is kept of it."""
+
+import dataclasses
+import json
+from collections.abc import Iterable, Sequence
+from pathlib import Path
+
+from lab.home import LabRecord, RelayRecord
+from lab.process.spawn import Started
+from lab.relay.plan import VmNetwork
+
+RELAY = "relay"
+
+
+def relay_argv(
+    program: Sequence[str],
+    lab: LabRecord,
+    doors: Path | None = None,
+    vms: Iterable[VmNetwork] = (),
+) -> tuple[str, ...]:
+    """Behind `doors`, with clients of `vms`; without any, in the switch of the fabric netns."""
+    where = ("--switch",) if doors is None else ("--doors", str(doors))
+    return (
+        *program,
+        *where,
+        *(word for one in vms for word in ("--vms", json.dumps(dataclasses.asdict(one)))),
+        *("--topology", str(lab.topology_path)),
+        *("--socket", str(lab.relay_socket)),
+    )
+
+
+def relay_record(
+    started: Started, argv: tuple[str, ...], networks: Iterable[str], namespace: str = ""
+) -> RelayRecord:
+    """`networks`: those that go through it."""
+    return RelayRecord(
+        name=RELAY,
+        pid=started.process.pid,
+        start_time=started.process.start_time,
+        addresses={},
+        namespace=namespace,
+        argv=argv,
+        ready={},
+        networks=tuple(dict.fromkeys(networks)),
+    )

@@ -1,0 +1,98 @@
+"""With which words a lab's san is started, and what its agents are told of it."""
+
+import json
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+from lab.errors import StartFailed
+from lab.fabric.layout import Layout
+from lab.home import SanRecord
+from lab.topology.san import SAN
+from lab.topology.topology import Topology
+
+NAMING = "iqn.2026-01.hvlab"
+"""The authority of all names of targets and initiators: a month, and the domain turned round."""
+
+
+def target_name(topology: Topology) -> str:
+    return f"{NAMING}:{topology.name}.{SAN}"
+
+
+def initiator_name(topology: Topology, node: str) -> str:
+    return f"{NAMING}:{topology.name}.{node}"
+
+
+def lun_ids(topology: Topology) -> dict[str, str]:
+    """As the san gives them to its LUNs, by their names: they follow from names alone."""
+    from san.io.program import unit_id  # loads all of the san, which most starts need not
+
+    luns = topology.san.luns if topology.san is not None else ()
+    return {lun.name: unit_id(target_name(topology), lun.name) for lun in luns}
+
+
+def write_chap(topology: Topology, path: Path) -> tuple[str, ...]:
+    """The option that names the file with what initiators prove who they are with; none if they
+    need not.
+    """
+    if topology.san is None or topology.san.chap is None:
+        return ()
+    chap = topology.san.chap
+    path.touch(mode=0o600)  # before the secret is in it
+    path.write_text(json.dumps({"name": chap.name, "secret": chap.secret}), encoding="utf-8")
+    return ("--chap-file", str(path))
+
+
+def san_options(
+    topology: Topology, state_dir: Path, portals: Sequence[str], chap: Sequence[str]
+) -> tuple[str, ...]:
+    assert topology.san is not None
+    return (
+        *("--name", SAN, "--state-dir", str(state_dir), "--target", target_name(topology)),
+        *(word for portal in portals for word in ("--portal", portal)),
+        *(word for lun in topology.san.luns for word in ("--lun", f"{lun.name}={lun.size}")),
+        *chap,
+    )
+
+
+def portals_wanted(layout: Layout) -> tuple[str, ...]:
+    addresses = map(layout.listens_at, layout.san.values())
+    return tuple(f"{address}:{layout.ports.iscsi}" for address in addresses)
+
+
+def check_portals(said: dict[str, Any], wanted: Sequence[str]) -> tuple[str, ...]:
+    """Where the san listens, by its ready line: on the addresses that it was given."""
+    try:
+        portals = tuple(map(str, said["portals"]))
+    except (KeyError, TypeError) as exc:
+        raise StartFailed(f"the san's ready line lacks {exc}") from exc
+    if [at.rpartition(":")[0] for at in portals] != [at.rpartition(":")[0] for at in wanted]:
+        raise StartFailed(f"the san listens on {list(portals)}, not on {list(wanted)}")
+    return portals
+
+
+def agent_options(
+    topology: Topology, layout: Layout, node: str, san: SanRecord | None, chap: Sequence[str]
+) -> tuple[str, ...]:
+    """What `node` is told of the san that runs; nothing where there is none."""
+    return () if san is None else initiator_options(topology, layout, node, san.portals, chap)
+
+
+def initiator_options(
+    topology: Topology, layout: Layout, node: str, portals: Sequence[str], chap: Sequence[str]
+) -> tuple[str, ...]:
+    """How `node` reaches the disks: by all portals on networks that it is on."""
+    if topology.san is None:
+        return ()
+    ports = dict(at.rsplit(":", 1) for at in portals)
+    ways = {
+        net: f"{address}:{ports[layout.listens_at(address)]}"
+        for net, address in layout.san.items()
+        if net in layout.nodes[node]
+    }
+    return (
+        *(word for net, at in ways.items() for word in ("--portal", f"{net}={at}")),
+        *("--target", target_name(topology), "--initiator", initiator_name(topology, node)),
+        *("--csv-port", str(layout.ports.csv)),
+        *chap,
+    )

@@ -1,0 +1,13 @@
+"""Which fabrics there are, by the name that `hvlab up --fabric` takes and lab.json keeps."""
+
+from collections.abc import Callable, Mapping
+from types import MappingProxyType
+
+from lab.containers.fabric import Compose
+from lab.fabric.layout import COMPOSE, Fabric
+from lab.fabric.loopback import Loopback
+from lab.netns.fabric import Netns
+
+FABRICS: Mapping[str, Callable[[], Fabric]] = MappingProxyType(
+    {"loopback": Loopback, "netns": Netns, COMPOSE: Compose}
+)

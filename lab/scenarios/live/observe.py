@@ -1,0 +1,144 @@
+"""Looks at a real lab: how it stands, what its guests do, and what became of it all.
+
+Guests are found in the processes and read in their own shared memory; nobody is asked for them.
+"""
+
+import time
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import Any
+
+from agent.vm.io.control_block import WorkerState
+from cli.errors import NoApi
+from cli.io.client import Client
+from lab.cluster import Cluster
+from lab.errors import LabError
+from lab.process.procfs import is_frozen, stat
+from lab.recording import worker_probe
+from lab.scenarios.conditions import Sight
+from lab.scenarios.history import Deed, History, Span, history_since
+from lab.scenarios.standing import Rows, Standing, places
+
+
+class Looks:
+    """Everything that is seen of one lab, from when its cluster was formed."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster = cluster
+        self._began_s, self._began_wall_s = worker_probe.boottime(), time.time()
+        self._deeds: list[Deed] = []
+        self._spans: dict[tuple[str, float], Span] = {}
+        """By copy, and by when it began to make steps."""
+
+    def note(self, words: str) -> None:
+        """A line of the script is carried out now."""
+        self._deeds.append(Deed(worker_probe.boottime() - self._began_s, words))
+
+    # ---- guests
+
+    def guests(self) -> Standing:
+        """Where they are, and which run; LabError if one VM runs twice."""
+        found = worker_probe.all_workers(self.cluster.lab)
+        try:
+            for vm, copies in found.items():
+                check_one_runs(vm, copies)
+                for one in copies:
+                    self._keep(one)
+            alive = [(vm, one) for vm, copies in found.items() for one in copies]
+            return Standing(
+                places((vm, one.node) for vm, one in alive if makes_steps(one)),
+                places((vm, one.node) for vm, one in alive),
+            )
+        finally:
+            for copies in found.values():
+                for one in copies:
+                    one.close()
+
+    def _keep(self, one: worker_probe.Witness) -> None:
+        """Its worker says itself when it began to run, and when it stopped or was last alive."""
+        copy, control = str(one.process.pid), one.control
+        changed_s, beat_s = one.changed_s - self._began_s, one.beat_s - self._began_s
+        if control.reply.state is WorkerState.RUNNING:
+            span = Span(one.vm, one.node, copy, control.epoch, changed_s, max(changed_s, beat_s))
+            self._spans[copy, changed_s] = span
+            return
+        ran = [key for key in self._spans if key[0] == copy]
+        if ran and changed_s > (key := max(ran))[1]:
+            self._spans[key] = replace(self._spans[key], ended_s=changed_s)
+
+    # ---- the cluster's own words
+
+    async def told(self) -> tuple[Rows | None, str]:
+        """What the cluster says that it has written, and which node carries the witness's vote."""
+        try:
+            api = Client(self.cluster.api.url, patience_s=0.0)
+            status, vms = await api.get("/status"), await api.get("/vms")
+            attempts, nodes = await api.get("/attempts"), await api.get("/nodes")
+            quorum = await api.get("/quorum")
+        except NoApi:
+            return None, ""
+        view = status["view"]
+        if view is None:
+            return None, ""  # it has not yet read its store
+        rows = Rows(
+            {row["name"]: row["node"] for row in vms},
+            tuple(sorted(view["members"])) if view["holds"] else (),
+            tuple(sorted(row["name"] for row in nodes)),
+            quorum["mode"],
+            {row["attempt"]: row["decision"] for row in attempts},
+        )
+        return rows, (quorum["witness"] or {}).get("holder") or ""
+
+    async def sight(self) -> Sight:
+        """This moment, with all events so far."""
+        runs, (rows, _) = self.guests().runs, await self.told()
+        figures = {"running": float(len(runs))}
+        if rows is not None and rows.members:
+            figures["members"] = float(len(rows.members))
+        attempts = await self.cluster.api.get("/attempts")
+        if attempts:
+            figures |= progress_of(attempts[0])  # the newest one comes first
+        outcomes = {attempt["attempt"]: attempt["outcome"] for attempt in attempts}
+        live = {attempt["attempt"]: attempt["live"] for attempt in attempts}
+        steps = {number: (now["step"],) for number, now in live.items() if now}
+        return Sight(figures, runs, await self._events(), outcomes, steps)
+
+    async def _events(self) -> list[dict[str, Any]]:
+        return [one for one in await self.cluster.events() if one["at"] >= self._began_wall_s]
+
+    async def history(self, end: Standing) -> History:
+        attempts = await self.cluster.api.get("/attempts")
+        lasted_s = worker_probe.boottime() - self._began_s
+        what = (self._spans.values(), self._deeds, await self.cluster.events(), attempts, end)
+        return history_since(self._began_wall_s, lasted_s, *what)
+
+
+def progress_of(attempt: Mapping[str, Any]) -> dict[str, float]:
+    """The round under way, and which share of its pages was sent; nothing once it is over."""
+    live, rounds = attempt["live"], attempt["rounds"]
+    if live is None or live["step"] not in ("S5", "S6"):
+        return {}
+    pages = rounds[-1]["dirty_pages_at_end"] if rounds else live["pages_total"]
+    sent = live["pages_sent"] - sum(one["pages"] for one in rounds)
+    return {"round": float(len(rounds)), "sent": sent / max(1, pages)}
+
+
+def makes_steps(one: worker_probe.Witness) -> bool:
+    """It runs, and its process was not stopped or frozen while it did."""
+    now = stat(one.process.pid)
+    is_stopped = now is None or now.state in "Tt" or is_frozen(one.process.pid)
+    return one.runs and not is_stopped
+
+
+def check_one_runs(vm: str, copies: Sequence[worker_probe.Witness]) -> None:
+    """No two made steps at one time: LabError if each has, since the other began, and goes on."""
+    running = []
+    for one in copies:
+        reply = one.control.reply
+        beat_s, began_s = one.beat_s, one.changed_s
+        # Else it began, or stopped, between these looks.
+        if reply.state is WorkerState.RUNNING and one.control.reply == reply:
+            running.append((beat_s, began_s, one.node))
+    if len(running) > 1 and min(run[0] for run in running) > max(run[1] for run in running):
+        nodes = " and ".join(run[2] for run in running)
+        raise LabError(f"{vm} runs more than once: on {nodes}")

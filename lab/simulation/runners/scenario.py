@@ -1,0 +1,370 @@
+"""A scenario: what happens to a simulated lab and when, and the log that must come of it.
+
+`lab.scenarios.script` has the language. The log of a script with a line `with` tells of views, of
+the witness's holder and of guests that are turned off, too.
+"""
+
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from functools import partial
+from random import Random
+from typing import Any
+
+from coordinator.requests import Accepted, EvictNode, JoinNode, Request, Response
+from coordinator.store.interface import Row
+from lab.faults.clock_control import CLOCK_DRIFT
+from lab.scenarios.conditions import Sight
+from lab.scenarios.history import History
+from lab.scenarios.orders import Stage, order_of
+from lab.scenarios.script import Line, Script
+from lab.scenarios.standing import END, Rows, Standing, places
+from lab.scenarios.triggers import Trigger, Watch, chance_of
+from lab.simulation.cluster import WITNESS_OF, Setting, SimCluster
+from lab.simulation.faults.catalog import Cut, cut_between, cut_off, deafen, mute, other_than
+from lab.simulation.guest import SimWorker
+from lab.simulation.net import Weather
+from lab.simulation.operators import wave_vm
+from lab.simulation.runners.chaos import RATE_OFF_MAX
+from lab.simulation.runners.partitions import apart
+from lab.simulation.runners.recording import Recorder
+from lab.simulation.storage.san import BLOCK_BYTES, SimSan
+from lab.simulation.storage.volume_files import FILE_BLOCKS
+from lab.simulation.storage.volume_operators import make_volumes, volume_complaints
+from lab.simulation.store import Trouble
+from lab.simulation.witness import way_to
+from protocol.names import AttemptId, NodeName, Personality, QuorumMode, Step, Timing, VmName
+
+WELL = "all is well"
+"""The last line of a log that has kept its promise."""
+
+TAIL_S = 60.0
+"""How long after the last line all must be well again."""
+
+
+class Story:
+    """Plays one script. Its log has the commands and the moves that came of them, nothing else."""
+
+    def __init__(self, told: Script, seed: int | None = None, *, is_coded: bool = True) -> None:
+        """`seed`: where chance begins, if not where the script says; `is_coded`: every message
+        becomes bytes on its way, which takes its time.
+        """
+        self.seed = seed = told.seed if seed is None else seed
+        self.log: list[str] = []
+        self.standings: dict[int, Standing] = {}
+        """How things stood before each line of the script that has a time, by its number; under
+        END how they stood at the end.
+        """
+
+        self.done: list[Line] = []
+        """Lines as they were carried out, some perhaps more than once, and some never."""
+
+        self._began = 0.0
+        self._frozen = ""
+        self._lines = told.lines
+        self._at_steps: dict[Step, list[Line]] = {}
+        self._cuts: dict[tuple[str, ...], Cut] = {}
+        self._open_cuts: dict[tuple[str, ...], Cut] = {}
+        self.cluster = SimCluster(seed, _setting(told, seed, is_coded))
+        self._recorder = Recorder(self.cluster)
+        self._watches = [
+            (Watch(on, chance_of(seed, line.number)), line)
+            for line in told.lines
+            if (on := _trigger(line))
+        ]
+        newest = partial(_newest, self.cluster)
+        disks = (told.volumes, FILE_BLOCKS * BLOCK_BYTES)
+        self._stage = Stage(wave_vm(5), WITNESS_OF.__getitem__, newest, (), *disks)
+        if told.tells_more:
+            self._tell_more()
+
+    def play(self) -> str:
+        self.go()
+        return self.end()
+
+    def go(self) -> None:
+        """Until a moment after its last line."""
+        self.begin()
+        cluster, last_s = self.cluster, 0.0
+        for number, line in enumerate(self._lines):
+            if isinstance(line.when, Step):
+                self._at_steps.setdefault(line.when, []).append(line)
+            elif isinstance(line.when, float):
+                cluster.world.after(line.when, self._line, number, line)
+                last_s = max(last_s, line.when)
+        cluster.run(last_s + 1.0)
+
+    def begin(self) -> None:
+        """The cluster is formed, and what becomes of it is written down from now on."""
+        cluster = self.cluster
+        cluster.start()
+        if self._stage.volumes:
+            make_volumes(cluster)
+        self._began = cluster.world.now
+        self._recorder.begin()
+        if self._watches:
+            self._recorder.on_look = self._look
+        cluster.checker.on_move = self._say
+        cluster.on_step.append(self._step_reached)
+
+    def end(self) -> str:
+        """Let it come to rest; the log."""
+        cluster = self.cluster
+        cluster.world.run_while(lambda: bool(self.complaints()), cluster.world.now + TAIL_S)
+        complaints = self.complaints()
+        self.standings[END] = self.standing()
+        for words in cluster.checker.ballots.exempt:
+            self._say(f"exempt: {words}")
+        self._say(WELL if not complaints else "; ".join(complaints))
+        return "\n".join(self.log) + "\n"
+
+    def complaints(self) -> list[str]:
+        """What is not as it should be."""
+        of_volumes = volume_complaints(self.cluster) if self._stage.volumes else []
+        return [*self.cluster.checker.complaints(), *of_volumes]
+
+    @property
+    def now_s(self) -> float:
+        """Since it began."""
+        return self.cluster.world.now - self._began
+
+    def history(self) -> History:
+        """What became of all, once it was played."""
+        return self._recorder.history(self.standings[END])
+
+    def in_vain(self) -> Iterator[tuple[str, str]]:
+        """What was to happen and did not, and why: a run that misses it proves nothing."""
+        for line in self._lines:
+            if line not in self.done:
+                yield f"line {line.number}: {line.words}", "its moment did not come"
+        for names, cut in self._cuts.items():
+            if not cut.took_effect():
+                yield f"cut {' '.join(names)}", "nothing was lost by it"
+
+    def _tell_more(self) -> None:
+        """Views that hold, the witness's holder, guests that end."""
+        cluster, told = self.cluster, {"view": "", "witness": ""}
+
+        def changed(what: str, words: str) -> None:
+            if self._began and words != told[what]:
+                told[what] = words
+                self._say(words)
+
+        def view(row: Row) -> None:
+            if row.value is not None and row.value["held"]:
+                members = ", ".join(member["node"] for member in row.value["members"])
+                changed("view", f"view {row.value['number']} holds: {members}")
+
+        def written(before: Any, after: Any) -> None:
+            if after is not None:
+                changed("witness", f"the witness is {after.node or 'nobody'}'s")
+
+        def ended(worker: SimWorker) -> None:
+            self._say(f"{worker.vm} is gone from {worker.incarnation}")
+
+        cluster.truth.on_change("view", view)
+        for witness in cluster.witnesses.values():
+            witness.on_write.append(written)
+        cluster.checker.on_end = ended
+
+    def _say(self, words: str) -> None:
+        self.log.append(f"{self.cluster.world.now - self._began:8.3f} {words}")
+
+    def _step_reached(self, step: Step, _: AttemptId) -> None:
+        if lines := self._at_steps.pop(step, []):
+            self._say(f"# {step.value} is reached")
+        for line in lines:
+            self.cluster.world.after(0.0, self.do, line)
+
+    def _line(self, number: int, line: Line) -> None:
+        self.standings[number] = self.standing()
+        self.do(line)
+
+    def _look(self, sight: Sight) -> None:
+        for watch, line in self._watches:
+            if watch.comes(sight):
+                self._say(f"# line {line.number} has its moment")
+                self.cluster.world.after(0.0, self.do, line)
+
+    def standing(self) -> Standing:
+        """How things stand at this moment."""
+        cluster = self.cluster
+        copies = [(w.vm, m.node, w) for m in cluster.machines.values() for w in m.workers]
+        view = cluster.truth.get("view").value or {"held": False}
+        votes = view["votes"]
+        mode = QuorumMode(votes["mode"])
+        attempts = [row.value for row in cluster.truth.range("attempt/") if row.value]
+        rows = Rows(
+            {name: row["owner"] for name, row in cluster.checker.vms.items()},
+            tuple(member["node"] for member in view["members"]) if view["held"] else (),
+            tuple(row.value["name"] for row in cluster.truth.range("node/") if row.value),
+            mode.value,
+            {row["id"]: row["decision"] for row in attempts},
+        )
+        return Standing(
+            places((vm, node) for vm, node, worker in copies if worker.is_running()),
+            places((vm, node) for vm, node, worker in copies if worker.alive),
+            cluster.holder(WITNESS_OF[mode]),
+            rows,
+        )
+
+    def do(self, line: Line) -> None:
+        """Carry it out now."""
+        self._say(f"# {line.words}")
+        self._recorder.note(line.words)
+        self.done.append(line)
+        self._deed(line.words.split())()
+
+    def _deed(self, words: list[str]) -> Callable[[], Any]:
+        order, machines = order_of(words, self._stage), self.cluster.machines
+        if order is not None:
+            return partial(self._ask, order)
+        match words:
+            case [how, "coordinator"]:
+                return self._coordinator_deed(how)
+            case [how, "san"]:
+                return self._san_deed(how)
+            case ["kill", node]:
+                return machines[NodeName(node)].kill
+            case ["revive", node]:
+                return machines[NodeName(node)].start
+            case ["freeze" | "freeze-node" as how, node]:
+                return partial(machines[NodeName(node)].freeze, how == "freeze-node")
+            case ["thaw", node]:
+                return machines[NodeName(node)].thaw
+            case ["clock", node, rate]:
+                return partial(machines[NodeName(node)].clock.turn, float(rate))
+            case ["storage-fails", node]:
+                return partial(setattr, machines[NodeName(node)], "fails_storage", 1)
+            case ["kill-guest", vm]:
+                return partial(self._kill_guest, VmName(vm))
+            case ["look"]:
+                return _nothing
+            case ["witness", "down" | "up" as how]:
+                return partial(self._witness_deed, is_down=how == "down")
+        return self._network_deed(words)
+
+    def _ask(self, order: Request) -> None:
+        match order:
+            case JoinNode(node):
+                self.cluster.checker.expected.add(node)
+            case EvictNode(node):
+                self.cluster.checker.expected.discard(node)
+        self.cluster.ask(order, self._heard)
+
+    def _heard(self, response: Response) -> None:
+        """Operators say aloud what was refused."""
+        if not isinstance(response, Accepted):
+            self._say(f"refused: {response.sentence}")
+
+    def _kill_guest(self, vm: VmName) -> None:
+        for machine in self.cluster.machines.values():
+            if machine.agent is not None:
+                machine.agent.vms.lose(vm)
+
+    def _witness_deed(self, *, is_down: bool) -> None:
+        for witness in self.cluster.witnesses.values():
+            witness.is_down = is_down
+
+    def _coordinator_deed(self, how: str) -> Callable[[], Any]:
+        place = self.cluster.coordinators[self.cluster.leader]
+        match how:
+            case "kill":
+                return place.kill
+            case "revive":
+                return place.start
+            case "freeze":
+                self._frozen = place.name
+                return place.freeze
+            case "thaw":
+                return self.cluster.coordinators[self._frozen or place.name].thaw
+            case "rival":
+                return self.cluster.coordinators[other_than(place.name)].start
+        raise ValueError(f"no such command: {how} coordinator")
+
+    @property
+    def _san(self) -> SimSan:
+        assert self.cluster.san is not None, "whoever reads the script has looked"
+        return self.cluster.san
+
+    def _san_deed(self, how: str) -> Callable[[], Any]:
+        match how:
+            case "kill":
+                return self._san.crash
+            case "revive":
+                return self._san.restart
+            case "freeze":
+                return self._san.freeze
+            case "thaw":
+                return self._san.thaw
+        raise ValueError(f"no such command: {how} san")
+
+    def _network_deed(self, words: list[str]) -> Callable[[], Any]:
+        match words:
+            case ["split", *groups]:
+                pairs = sorted(apart(*(group.split(",") for group in groups)))
+                ways = tuple((net, *pair) for net in self.cluster.networks for pair in pairs)
+                return self._new_cut(tuple(groups), Cut(self.cluster, ways)).begin
+            case ["blind", node]:
+                return self._new_cut(("blind", node), Cut(self.cluster, (way_to(node),))).begin
+            case ["mute" | "deafen" as how, node]:
+                cut = (mute if how == "mute" else deafen)(self.cluster, NodeName(node))
+                return self._new_cut((how, node), cut).begin
+            case ["cut", node, "san"]:
+                return partial(self._san.cut, node)
+            case ["heal" | "join", node, "san"]:
+                return partial(self._san.heal, node)
+            case ["cut", one, other]:
+                return self._new_cut((one, other), cut_between(self.cluster, one, other)).begin
+            case ["cut-off", node]:
+                return self._new_cut((node,), cut_off(self.cluster, NodeName(node))).begin
+            case ["heal" | "join", *names]:
+                if tuple(names) not in self._open_cuts:
+                    return _nothing  # its moment has not come
+                return self._open_cuts.pop(tuple(names)).end
+        raise ValueError(f"no such command: {' '.join(words)}")
+
+    def _new_cut(self, names: tuple[str, ...], cut: Cut) -> Cut:
+        self._cuts[names] = self._open_cuts[names] = cut
+        return cut
+
+
+def _nothing() -> None:
+    pass
+
+
+def _trigger(line: Line) -> Trigger | None:
+    return line.when if isinstance(line.when, Trigger) else None
+
+
+def _newest(cluster: SimCluster) -> AttemptId:
+    return max(cluster.steps, default=AttemptId(0))
+
+
+def _rough(seed: int, hosts: int) -> Setting:
+    """Clocks that run fast or slow, datagrams that are lost, late or doubled, a store that does not
+    always answer.
+    """
+    random = Random(f"{seed}/weather")
+    return Setting(
+        rates=tuple(1.0 + random.uniform(-RATE_OFF_MAX, RATE_OFF_MAX) for _ in range(hosts)),
+        weather=Weather(loss=0.01, duplicates=0.02, late=0.02),
+        trouble=Trouble(answer_lost=0.01, request_lost=0.005, request_late=0.01),
+    )
+
+
+def _setting(told: Script, seed: int, is_coded: bool) -> Setting:
+    made_of = told.made_of
+    hosts = len(told.nodes) + len(told.spares) + len(Setting().homes)
+    calm = _rough(seed, hosts) if made_of.get("weather") == "rough" else Setting()
+    usual = replace(calm.timing, grace_s=float(made_of.get("grace", Timing().grace_s)))
+    return replace(
+        calm,
+        nodes=told.nodes,
+        spares=told.spares,
+        is_coded=is_coded,
+        mode=QuorumMode(made_of.get("mode", calm.mode.value)),
+        personality=Personality(made_of.get("personality", calm.personality.value)),
+        luns=len(told.volumes),
+        homes=(made_of.get("home", calm.homes[0]), calm.homes[1]),
+        timing=replace(usual, drift_rate=CLOCK_DRIFT) if told.has("clock") else usual,
+    )

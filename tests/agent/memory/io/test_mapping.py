@@ -1,0 +1,70 @@
+import os
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from agent.memory.io.dirty_tracker import KernelTracker
+from agent.memory.io.guest_memory import VmMemory
+from agent.memory.io.mapping import HUGE_BYTES, mapped
+from agent.memory.io.uffd_write_protect import track_writes
+from protocol.io.kernel import memfd_create
+from protocol.names import PAGE_BYTES
+from tests.agent.memory.io.test_dirty_tracker import kernel_tracks
+
+HUGE_SETTING = Path("/sys/kernel/mm/transparent_hugepage/shmem_enabled")
+RELEASE = tuple(int(part) for part in os.uname().release.split(".")[:2])
+huge_pages = pytest.mark.skipif(
+    RELEASE < (6, 1) or not HUGE_SETTING.exists() or "[deny]" in HUGE_SETTING.read_text(),
+    reason="the kernel makes no huge pages of shared memory",
+)
+
+
+def mapped_whole_bytes(memory: VmMemory) -> int:
+    """How much of it this process has as huge pages, each by one entry."""
+    told = Path("/proc/self/smaps").read_text().partition(f"\n{memory.address:x}-")[2]
+    return int(told.partition("ShmemPmdMapped:")[2].split()[0]) * 1024
+
+
+@huge_pages
+def test_populated_memory_is_huge_pages_but_for_its_end_and_holds_what_it_held() -> None:
+    with closing(VmMemory.create("test", 2 * HUGE_BYTES + PAGE_BYTES)) as memory:
+        memory.array[[7, 1024], 7] = 7
+
+        memory.populate()
+
+        assert mapped_whole_bytes(memory) == 2 * HUGE_BYTES
+        assert os.fstat(memory.fd).st_blocks * 512 == memory.memory_bytes
+        assert memory.array[:, 7].nonzero()[0].tolist() == [7, 1024]
+
+
+@kernel_tracks
+def test_what_a_guest_writes_into_huge_pages_is_found_page_by_page() -> None:
+    with closing(VmMemory.create("test", 3 * HUGE_BYTES)) as memory:
+        memory.populate()
+        guest = VmMemory(memory.fd, memory.memory_bytes)
+        guest.map_populated(lambda _: True)
+        uffd = track_writes(guest.address, guest.memory_bytes)
+        with closing(KernelTracker(os.getpid(), guest.address, guest.pages)) as tracker:
+            tracker.begin()
+            for written in ([0, 511, 512, 700], [1, 700, 1535], []):
+                guest.array[written, 0] += 1
+                assert tracker.collect().numbers().tolist() == written
+        os.close(uffd)
+
+
+def test_a_mapping_lasts_as_long_as_a_view_of_it() -> None:
+    fd = memfd_create("lasting")
+    os.ftruncate(fd, 2 * PAGE_BYTES)
+    part = mapped(fd, 2 * PAGE_BYTES, by_page=True)[PAGE_BYTES:]
+    os.close(fd)
+
+    part[0] = 1
+    assert "memfd:lasting" in Path("/proc/self/maps").read_text()
+    del part
+    assert "memfd:lasting" not in Path("/proc/self/maps").read_text()
+
+
+def test_what_is_no_file_is_not_mapped() -> None:
+    with pytest.raises(OSError, match="Bad file descriptor"):
+        mapped(-1, PAGE_BYTES, by_page=True)

@@ -1,0 +1,104 @@
+import asyncio
+import contextlib
+import os
+import socket
+from collections.abc import Iterator
+from pathlib import Path
+
+import numpy as np
+import pytest
+
+from agent.memory.io.guest_memory import VmMemory
+from agent.memory.io.mapping import HUGE_BYTES
+from agent.memory.io.uffd_missing import punch
+from agent.memory.page_runs import runs_from_numbers
+from agent.migration.postcopy import wire
+from agent.migration.postcopy.events import LateLanded
+from protocol.codec import encode_frame
+from protocol.names import PAGE_BYTES, Workload
+from tests.agent.io.machine import PATIENCE_S, VM, A, Machine, machines, spec_of
+from tests.agent.memory.io.test_mapping import huge_pages
+from tests.agent.migration.postcopy.io.test_target import GREETING, copied, named, needs_kernel
+
+pytestmark = huge_pages
+
+
+@pytest.fixture
+def memory() -> Iterator[VmMemory]:
+    with contextlib.closing(VmMemory.create("test", 2 * HUGE_BYTES)) as made:
+        made.populate()
+        made.array[:] = 7
+        yield made
+
+
+@contextlib.contextmanager
+def held(memory: VmMemory, page: int) -> Iterator[None]:
+    """The kernel has a hold on this page, and so on its huge one: it lies unread in a pipe."""
+    out, into = os.pipe()
+    try:
+        os.splice(memory.fd, into, PAGE_BYTES, offset_src=page * PAGE_BYTES)
+        yield
+    finally:
+        os.close(out)
+        os.close(into)
+
+
+def holes(memory: VmMemory) -> list[int]:
+    """Its pages that are not there; they are not touched."""
+    places = range(0, memory.memory_bytes, PAGE_BYTES)
+    return [at // PAGE_BYTES for at in places if os.lseek(memory.fd, at, os.SEEK_HOLE) == at]
+
+
+def test_pages_go_out_of_huge_ones_and_their_neighbours_stay(memory: VmMemory) -> None:
+    out = [3, 4, 511, 512, memory.pages - 1]
+
+    punch(memory.fd, runs_from_numbers(np.array(out)))
+
+    assert holes(memory) == out
+    assert (np.delete(memory.array, out, axis=0) == 7).all()
+
+
+def test_a_page_that_the_kernel_only_cleared_is_not_taken_for_missing(memory: VmMemory) -> None:
+    out = runs_from_numbers(np.array([5]))
+
+    with held(memory, 100), pytest.raises(OSError, match="page 5 cannot be taken out"):
+        punch(memory.fd, out, within_s=0.0)
+
+    assert holes(memory) == [], "a guest would have read zeros there"
+    punch(memory.fd, out)
+    assert holes(memory) == [5]
+
+
+def said_to(there: Machine, words: bytes) -> None:
+    """As its source would, which then waits until the target has hung up."""
+    with socket.create_connection((there.address, there.target.port), PATIENCE_S) as sock:
+        sock.sendall(encode_frame(GREETING))
+        sock.recv(1 << 16)
+        sock.sendall(words)
+        sock.shutdown(socket.SHUT_WR)
+        with contextlib.suppress(ConnectionResetError):
+            while sock.recv(1 << 16):
+                pass
+
+
+@needs_kernel
+async def test_a_late_page_that_could_not_be_taken_out_goes_when_it_is_named_again(
+    tmp_path: Path,
+) -> None:
+    late = wire.encode(A, wire.Kind.ABSENT, np.array([1500]))
+    late += wire.encode(A, wire.Kind.LATE_ENDED, np.array([]))
+    async with machines(tmp_path) as (here, there):
+        await copied(here, there, spec_of(8 << 20, Workload("wave", 1_000_000, 1 << 20)))
+        before = await named(here, there)
+        closing, memory = here.source.close(A), there.vms[VM].memory
+        assert closing is not None
+        assert memory is not None
+        await closing
+        with held(memory, 1501):
+            await asyncio.to_thread(said_to, there, late)
+        assert 1500 not in holes(memory)
+
+        await asyncio.to_thread(said_to, there, late)
+
+        assert (await there.heard(LateLanded)).pages == before + 1
+        assert 1500 in holes(memory), "its guest would read zeros there"

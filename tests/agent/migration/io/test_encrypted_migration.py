@@ -1,0 +1,203 @@
+"""Migrations whose bytes nobody on the way can read, and strangers who would take part in them."""
+
+import asyncio
+import socket
+from contextlib import closing
+from dataclasses import replace
+from pathlib import Path
+
+import numpy as np
+import pytest
+
+from agent.actions import Connect
+from agent.events import Connected, PeerLost, ReserveDone, SourceConnected
+from agent.migration.stream.io.tls_certificate import Credentials
+from protocol.codec import LENGTH, decode, encode_frame
+from protocol.messages import Abandoned, Greeting
+from protocol.migration_options import Travel
+from protocol.names import Workload
+from tests.agent.io.machine import (
+    CLUSTER,
+    HERE,
+    LAN,
+    PATIENCE_S,
+    THERE,
+    TOKEN,
+    VM,
+    A,
+    E,
+    Machine,
+    connect_order,
+    encrypted,
+    machines,
+    reserve_order,
+    spec_of,
+    with_guest,
+)
+from tests.agent.migration.io.relay import Relay
+from tests.agent.migration.io.test_migration import pages, rounds, switched
+
+SMALL = spec_of(8 << 20, Workload("wave", 20_000_000))
+
+
+async def heard_on_the_wire(tmp_path: Path, travel: Travel) -> tuple[bytes, bytes]:
+    """A page that nobody writes, and all that passed between two nodes while it moved."""
+    async with machines(tmp_path) as (here, there):
+        await with_guest(here, SMALL)
+        async with Relay("127.88.11.3", (there.address, there.target.port)) as relay:
+            relay.heard = bytearray()
+            reserve, connect = reserve_order(SMALL), connect_order(there)
+            endpoint = replace(connect.target.endpoint, addresses=((LAN, relay.address),))
+            target = replace(connect.target, endpoint=endpoint)
+            connect = replace(connect, target=target, travel=travel)
+            if travel.encrypted:
+                reserve, connect = encrypted(reserve, connect, here, there)
+            there.target.reserve(reserve)
+            await there.heard(ReserveDone)
+            here.source.connect(connect)
+            await there.heard(SourceConnected)
+            await here.heard(Connected)
+            await rounds(here, there, 2)
+            await switched(here, there, 2)
+
+            assert np.array_equal(pages(here), pages(there))
+            return pages(there)[-1].tobytes(), bytes(relay.heard)
+
+
+@pytest.mark.parametrize("streams", [1, 2])
+async def test_who_listens_on_the_way_finds_neither_pages_nor_the_token(
+    tmp_path: Path, streams: int
+) -> None:
+    page, heard = await heard_on_the_wire(tmp_path, Travel(streams, encrypted=True))
+
+    assert len(heard) > SMALL.memory_bytes
+    assert page not in heard
+    assert TOKEN.encode() not in heard
+
+
+async def test_without_encryption_the_same_ears_find_both(tmp_path: Path) -> None:
+    page, heard = await heard_on_the_wire(tmp_path, Travel())
+
+    assert page in heard
+    assert TOKEN.encode() in heard
+
+
+# ---- strangers
+
+GREETING = Greeting(CLUSTER, A, VM, E, HERE, THERE, TOKEN, 0, 2, 0, ("zero-pages",))
+
+
+async def reserved(here: Machine, there: Machine) -> Connect:
+    """A target that waits for `here`, and what that is to do."""
+    await with_guest(here, SMALL)
+    reserve, connect = encrypted(reserve_order(SMALL), connect_order(there), here, there)
+    there.target.reserve(reserve)
+    await there.heard(ReserveDone)
+    return connect
+
+
+async def still_moves(here: Machine, there: Machine, connect: Connect) -> None:
+    here.source.connect(connect)
+    await there.heard(SourceConnected)
+    await here.heard(Connected)
+    await rounds(here, there, 1)
+
+
+async def refused(here: Machine, connect: Connect) -> str:
+    here.source.connect(connect)
+    reason = (await here.heard(PeerLost)).reason
+    closing_it = here.source.close(A)
+    assert closing_it is not None
+    await closing_it
+    return reason
+
+
+def answer_to(words: bytes, there: Machine) -> bytes:
+    with closing(socket.create_connection((there.address, there.target.port))) as sock:
+        sock.settimeout(PATIENCE_S)
+        said = b""
+        try:
+            sock.sendall(words)
+            sock.shutdown(socket.SHUT_WR)
+            while part := sock.recv(4096):
+                said += part
+        except OSError:  # hung up on
+            pass
+        return said
+
+
+async def test_a_target_with_another_certificate_does_not_hear_the_token(tmp_path: Path) -> None:
+    async with machines(tmp_path) as (here, there):
+        connect = await reserved(here, there)
+        false = replace(connect, certificate=Credentials().certificate)
+
+        assert "another certificate" in await refused(here, false)
+        await still_moves(here, there, connect)
+
+
+async def test_a_source_with_another_certificate_is_not_let_in(
+    tmp_path: Path, capfd: pytest.CaptureFixture[str]
+) -> None:
+    async with machines(tmp_path) as (here, there):
+        connect = await reserved(here, there)
+        own, here.source._credentials = here.source._credentials, Credentials()
+
+        await refused(here, connect)
+        assert "another certificate" in capfd.readouterr().err
+        here.source._credentials = own
+        await still_moves(here, there, connect)
+
+
+async def test_a_source_in_the_clear_is_not_let_in_where_encryption_was_asked_for(
+    tmp_path: Path,
+) -> None:
+    async with machines(tmp_path) as (here, there):
+        connect = await reserved(here, there)
+
+        said = await asyncio.to_thread(answer_to, encode_frame(GREETING), there)
+
+        answer = decode(said[LENGTH.size :])
+        assert isinstance(answer, Abandoned)
+        assert "not encrypted" in answer.reason
+        await still_moves(here, there, connect)
+
+
+async def test_an_encrypted_source_is_not_let_in_where_nobody_expects_one(
+    tmp_path: Path, capfd: pytest.CaptureFixture[str]
+) -> None:
+    async with machines(tmp_path) as (here, there):
+        await with_guest(here, SMALL)
+        reserve, plain = reserve_order(SMALL), connect_order(there)
+        there.target.reserve(reserve)
+        await there.heard(ReserveDone)
+
+        await refused(here, encrypted(reserve, plain, here, there)[1])
+        assert "nobody is expected who does" in capfd.readouterr().err
+        await still_moves(here, there, plain)
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        b"\x16\x03",
+        b"\x16\x03\x01\x00\x05" + b"hello",
+        b"\x16\x03\x01\xff\xff" + bytes(100),
+        b"\x16\x03\x01\x00\x04\x01\x00\x00\x00" + b"\x17\x03\x03\x00\x10" + bytes(16),
+    ],
+    ids=["an end", "no hello", "too long", "an empty hello"],
+)
+async def test_garbage_in_a_handshake_harms_nobody(tmp_path: Path, words: bytes) -> None:
+    async with machines(tmp_path) as (here, there):
+        connect = await reserved(here, there)
+
+        said = await asyncio.to_thread(answer_to, words, there)
+
+        assert TOKEN.encode() not in said
+        await still_moves(here, there, connect)
+
+
+async def test_a_node_without_a_certificate_says_what_to_do(tmp_path: Path) -> None:
+    async with machines(tmp_path) as (here, there):
+        connect = await reserved(here, there)
+
+        assert "install openssl" in await refused(here, replace(connect, certificate=b""))

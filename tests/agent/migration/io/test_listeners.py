@@ -1,0 +1,52 @@
+"""One port on several addresses."""
+
+import socket
+
+import pytest
+
+from agent.migration.io.listeners import listeners
+from protocol.errors import Refused
+
+HERE, THERE = "127.88.9.1", "127.88.9.2"
+
+
+def test_a_port_of_the_kernels_choice_is_the_same_on_every_address() -> None:
+    socks = listeners([HERE, THERE], 0, 4)
+
+    (port,) = {sock.getsockname()[1] for sock in socks}
+    assert [sock.getsockname()[0] for sock in socks] == [HERE, THERE]
+    for address in (HERE, THERE):
+        socket.create_connection((address, port)).close()
+    for sock in socks:
+        sock.close()
+
+
+def test_a_port_that_is_taken_on_one_address_is_refused_and_given_back_on_the_others() -> None:
+    with socket.create_server((THERE, 0)) as taken:
+        port = taken.getsockname()[1]
+
+        with pytest.raises(Refused, match=f"{THERE} TCP port {port}.*--migration-port"):
+            listeners([HERE, THERE], port, 4)
+
+        socket.create_server((HERE, port)).close()
+
+
+def test_a_choice_that_turns_out_to_be_taken_elsewhere_is_made_again(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """The kernel chooses for the first address alone: here the second has that port, once."""
+    with socket.create_server((THERE, 0)) as taken:
+        bound: list[tuple[str, int]] = []
+        real = socket.socket.bind
+
+        def bind(sock: socket.socket, address: tuple[str, int]) -> None:
+            bound.append(address)
+            real(sock, (HERE, taken.getsockname()[1]) if len(bound) == 1 else address)
+
+        monkeypatch.setattr(socket.socket, "bind", bind)
+        socks = listeners([HERE, THERE], 0, 4)
+
+    assert len(bound) == 4
+    assert len({sock.getsockname()[1] for sock in socks}) == 1
+    for sock in socks:
+        sock.close()

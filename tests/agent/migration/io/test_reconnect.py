@@ -1,0 +1,343 @@
+"""A connection that is cut in the middle of a round, between a real source and a real target: what
+travels again, and what arrives.
+"""
+
+import asyncio
+import contextlib
+import socket
+from collections.abc import AsyncIterator
+from contextlib import closing
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import numpy as np
+import pytest
+
+from agent.actions import Connect, SendLastPages, SendRound
+from agent.events import (
+    Connected,
+    Event,
+    GuestPaused,
+    LastPagesSent,
+    PeerLost,
+    ReserveDone,
+    RoundLanded,
+    RoundSent,
+    SourceConnected,
+)
+from agent.guests import check_wave
+from agent.migration.io import handshake
+from agent.migration.reconnect_events import CopyBroke, Reconnect, Reconnected, SourceReturned
+from protocol.codec import LENGTH, decode, encode_frame
+from protocol.messages import Abandoned, Greeting, RoundRecord
+from protocol.migration_options import Compress, Marking, Travel
+from protocol.names import Hold, NetworkName, Verify, Workload
+from tests.agent.io.machine import (
+    CLUSTER,
+    HERE,
+    LAN,
+    PATIENCE_S,
+    THERE,
+    TOKEN,
+    VM,
+    A,
+    E,
+    Machine,
+    Orders,
+    connect_order,
+    encrypted,
+    reserve_order,
+    spec_of,
+    with_guest,
+)
+from tests.agent.migration.io.relay import Relay
+
+SAN = NetworkName("storage")
+MIB = 1 << 20
+BUSY = spec_of(128 * MIB, Workload("wave", 15_000_000))
+"""Slow: what the guest has written is left, or packs to nothing, and a cut needs bytes to count."""
+
+BUFFERED_BYTES = 76 * MIB
+"""What may lie in sockets, in the relay and in a batch that was half there when a wire is cut, or
+in two before it where the guest wrote.
+"""
+
+
+class Patient(Machine):
+    """A machine that keeps its place as the core would, until it is told otherwise."""
+
+    is_patient = True
+
+    def feed(self, event: Event) -> None:
+        super().feed(event)
+        if self.is_patient and isinstance(event, CopyBroke) and self.target.has(A):
+            self.target.await_source(A)
+
+
+@dataclass
+class Lab:
+    here: Machine
+    there: Patient
+    relay: Relay
+
+    def order(self, travel: Travel, *networks: NetworkName) -> Connect:
+        """To the target, on the first network by way of the relay."""
+        order = connect_order(self.there)
+        addresses = ((LAN, self.relay.address), (SAN, "127.88.2.2"))
+        endpoint = replace(order.target.endpoint, addresses=addresses)
+        target = replace(order.target, endpoint=endpoint)
+        return replace(order, target=target, networks=networks or (LAN,), travel=travel)
+
+    def orders(self, travel: Travel, *networks: NetworkName) -> Orders:
+        both = reserve_order(BUSY), self.order(travel, *networks)
+        return encrypted(*both, self.here, self.there) if travel.encrypted else both
+
+    async def connected(self, travel: Travel, *networks: NetworkName) -> None:
+        reserve, connect = self.orders(travel, *networks)
+        self.there.target.reserve(reserve)
+        await self.there.heard(ReserveDone)
+        self.here.source.connect(connect)
+        await self.there.heard(SourceConnected)
+        assert (await self.here.heard(Connected)).network == LAN
+
+    async def sent(self, number: int) -> RoundRecord:
+        self.here.source.send_round(SendRound(A, number))
+        record = (await self.here.heard(RoundSent)).record
+        assert (await self.there.heard(RoundLanded)).round == number
+        return record
+
+    async def broken(self, number: int, after_bytes: int) -> None:
+        """The round is cut on its way."""
+        self.relay.cut_after(after_bytes)
+        self.here.source.send_round(SendRound(A, number))
+        await self.here.heard(CopyBroke)
+
+    async def again(self, number: int, broken: NetworkName = LAN) -> NetworkName:
+        self.here.forget(CopyBroke)
+        self.here.forget(RoundSent)  # all may have lain in buffers when the wire was cut
+        self.here.source.reconnect(Reconnect(A, number, broken))
+        network = (await self.here.heard(Reconnected)).network
+        assert (await self.there.heard(SourceReturned)).round == number
+        return network
+
+    async def switched(self, number: int) -> None:
+        self.here.vms.set_holds(VM, E, Hold.ATTEMPT)
+        await self.here.heard(GuestPaused)
+        self.here.source.send_last_pages(SendLastPages(A, number, Verify.OFF))
+        await self.here.heard(LastPagesSent)
+        while (await self.there.heard(RoundLanded)).round != number:
+            pass
+        here, there = self.here.vms[VM].memory, self.there.vms[VM].memory
+        assert here is not None
+        assert there is not None
+        assert np.array_equal(here.array, there.array)
+        assert check_wave(there.array) is None
+        assert not any(isinstance(event, PeerLost) for event in self.here.events)
+        assert not any(isinstance(event, PeerLost) for event in self.there.events)
+
+
+@pytest.fixture
+async def lab(tmp_path: Path) -> AsyncIterator[Lab]:
+    here = Machine("127.88.1.1", tmp_path / "a", more={SAN: "127.88.2.1"})
+    there = Patient("127.88.1.2", tmp_path / "b", more={SAN: "127.88.2.2"})
+    try:
+        await with_guest(here, BUSY)
+        async with Relay("127.88.11.2", ("127.88.1.2", there.target.port)) as relay:
+            yield Lab(here, there, relay)
+    finally:
+        await here.close()
+        await there.close()
+
+
+PLAIN = Travel(streams=2)
+TRAVELS = {
+    **{marking.value: replace(PLAIN, marking=marking) for marking in Marking},
+    "unchecked": replace(PLAIN, checked=False),
+    "one stream": Travel(streams=1),
+    "zstd": replace(PLAIN, compress=Compress.ZSTD),
+    "delta": replace(PLAIN, delta_bytes=64 * MIB),
+    "encrypted": replace(PLAIN, encrypted=True),
+}
+
+
+@pytest.mark.parametrize("networks", [(LAN,), (LAN, SAN)], ids=["one network", "two networks"])
+@pytest.mark.parametrize("travel", TRAVELS.values(), ids=TRAVELS)
+async def test_a_round_that_is_cut_goes_on_from_what_has_arrived(
+    lab: Lab, travel: Travel, networks: tuple[NetworkName, ...]
+) -> None:
+    await lab.connected(travel, *networks)
+
+    await lab.broken(0, (24 if travel.compress is Compress.ZSTD else 112) * MIB)
+    network = await lab.again(0)
+    first = await lab.sent(0)
+
+    assert network == networks[-1]
+    assert first.pages + first.left_pages >= BUSY.pages
+    assert first.wire_bytes < BUSY.memory_bytes + BUFFERED_BYTES, "what had arrived was sent again"
+    if network == LAN:
+        await lab.broken(1, MIB // 8)
+        await lab.again(1)
+    await lab.sent(1)
+    await lab.switched(2)
+
+
+async def test_a_round_may_be_cut_again_and_again(lab: Lab) -> None:
+    await lab.connected(PLAIN)
+
+    for megabytes in (20, 8, 8):
+        await lab.broken(0, megabytes * MIB)
+        await lab.again(0)
+    record = await lab.sent(0)
+
+    assert record.pages + record.left_pages >= BUSY.pages
+    await lab.switched(1)
+
+
+async def test_a_round_that_had_landed_when_its_word_was_lost_is_not_sent_again(lab: Lab) -> None:
+    await lab.connected(PLAIN)
+    whole = await lab.sent(0)
+
+    lab.relay.cut()
+    await lab.here.heard(CopyBroke)
+    await lab.again(0)
+    record = await lab.sent(0)
+
+    assert record.wire_bytes < whole.wire_bytes + MIB
+    await lab.switched(1)
+
+
+async def test_a_connection_that_breaks_between_two_rounds_costs_no_page(lab: Lab) -> None:
+    await lab.connected(PLAIN)
+    await lab.sent(0)
+
+    lab.relay.cut()
+    await lab.here.heard(CopyBroke)
+    await lab.again(1)
+    await lab.sent(1)
+
+    await lab.switched(2)
+
+
+async def test_a_network_that_is_down_for_a_while_is_tried_until_it_is_back(lab: Lab) -> None:
+    await lab.connected(PLAIN)
+    await lab.broken(0, 20 * MIB)
+
+    lab.relay.is_down = True
+    lab.here.source.reconnect(Reconnect(A, 0, LAN))
+    async with asyncio.timeout(PATIENCE_S):
+        while lab.relay.turned_away < 3:  # noqa: ASYNC110 - the relay sets no event
+            await asyncio.sleep(0)
+    lab.relay.is_down = False
+    await lab.here.heard(Reconnected)
+    await lab.there.heard(SourceReturned)
+    await lab.sent(0)
+
+    await lab.switched(1)
+
+
+async def test_a_target_that_has_given_up_is_not_asked_for_long(lab: Lab) -> None:
+    await lab.connected(PLAIN)
+    lab.there.is_patient = False
+    await lab.broken(0, 20 * MIB)
+    await lab.there.heard(CopyBroke)
+    lab.there.target.close(A)
+
+    lab.here.source.reconnect(Reconnect(A, 0, LAN))
+
+    assert "no such attempt" in (await lab.here.heard(PeerLost)).reason
+    await lab.there.vms.destroy(VM)
+    assert lab.there.vms.get(VM) is None
+
+
+async def test_closing_while_it_connects_again_leaves_nothing_open(lab: Lab) -> None:
+    await lab.connected(PLAIN)
+    await lab.broken(0, 20 * MIB)
+    lab.relay.is_down = True
+
+    lab.here.source.reconnect(Reconnect(A, 0, LAN))
+    await asyncio.sleep(0)
+    closing_it = lab.here.source.close(A)
+    assert closing_it is not None
+    await closing_it
+
+    assert not lab.here.source.has(A)
+    assert not any(isinstance(event, Reconnected) for event in lab.here.events)
+
+
+# ---- who may go on
+
+GREETING = Greeting(CLUSTER, A, VM, E, HERE, THERE, TOKEN, 0, 2, 0, handshake.CAPABILITIES)
+
+
+async def answer(lab: Lab, words: Greeting) -> object:
+    return await asyncio.to_thread(_answer, lab.there, words)
+
+
+def _answer(there: Machine, words: Greeting) -> object:
+    with closing(socket.create_connection(("127.88.1.2", there.target.port))) as sock:
+        sock.settimeout(10)
+        sock.sendall(encode_frame(words))
+        said = b""
+        with contextlib.suppress(OSError):
+            while part := sock.recv(4096):
+                said += part
+        return decode(said[LENGTH.size :])
+
+
+@pytest.mark.parametrize(
+    ("words", "why"),
+    [
+        (replace(GREETING, token="x" * 32, turn=9), "does not know the attempt's token"),
+        (replace(GREETING, source_incarnation=THERE, turn=9), "epoch or incarnation"),
+        (replace(GREETING, stream=1), "is there already"),
+    ],
+    ids=["token", "life", "the same turn"],
+)
+async def test_a_stranger_does_not_take_the_place_of_a_source(
+    lab: Lab, words: Greeting, why: str
+) -> None:
+    await lab.connected(PLAIN)
+
+    said = await answer(lab, words)
+
+    assert isinstance(said, Abandoned)
+    assert why in said.reason
+    await lab.sent(0)
+    await lab.switched(1)
+
+
+@pytest.mark.parametrize(
+    ("words", "why"),
+    [
+        (GREETING, "turn 0 of its source is over"),
+        (replace(GREETING, turn=50, round=5), "is not the one that broke off"),
+        (replace(GREETING, turn=50, streams=3), "other streams than it began with"),
+    ],
+    ids=["an old turn", "another round", "another number of streams"],
+)
+async def test_what_would_go_on_elsewhere_is_refused_and_costs_the_attempt_nothing(
+    lab: Lab, words: Greeting, why: str
+) -> None:
+    await lab.connected(PLAIN)
+    await lab.sent(0)
+    lab.relay.cut()
+    await lab.here.heard(CopyBroke)
+    await lab.there.heard(CopyBroke)
+
+    said = await answer(lab, words)
+
+    assert isinstance(said, Abandoned)
+    assert why in said.reason
+
+
+async def test_the_newest_turn_takes_the_place_of_one_that_still_stands(lab: Lab) -> None:
+    """The target has not noticed that anything broke: the source alone has left."""
+    await lab.connected(PLAIN, LAN, SAN)
+    await lab.sent(0)
+    receivers = list(lab.there.target._attempts[A].now.receivers.values())
+
+    await lab.again(1)
+
+    assert not any(receiver.is_running for receiver in receivers)
+    await lab.sent(1)
+    await lab.switched(2)

@@ -1,0 +1,50 @@
+"""Post-copy between two edges: what a guest writes while its missing pages are taken out."""
+
+from pathlib import Path
+
+from agent.events import GuestPaused, PeerLost
+from agent.migration.postcopy.events import LateLanded, SendLate
+from protocol.names import Hold
+from tests.agent.io.machine import VM, A, E, machines
+from tests.agent.migration.io.test_migration import works
+from tests.agent.migration.postcopy.io.test_target import (
+    copied,
+    named,
+    needs_kernel,
+    pulled_whole,
+    resumed,
+    taken_out,
+)
+
+
+@needs_kernel
+async def test_what_is_named_again_is_missing_too_and_need_not_travel_in_the_pause(
+    tmp_path: Path,
+) -> None:
+    async with machines(tmp_path) as (here, there):
+        await copied(here, there)
+        await named(here, there)
+        await works(here)
+        here.vms.set_holds(VM, E, Hold.ATTEMPT)
+        await here.heard(GuestPaused)
+
+        here.source.name_again(A)
+        missing = await taken_out(here, there)
+        here.source.send_late(SendLate(A, 1, most_pages=0))
+
+        assert (await there.heard(LateLanded)).pages == missing, "nothing else was left to name"
+        await resumed(here, there)
+        await pulled_whole(there)
+
+
+@needs_kernel
+async def test_of_a_vm_that_is_gone_nothing_is_named_and_the_core_hears_why(tmp_path: Path) -> None:
+    async with machines(tmp_path) as (here, there):
+        await copied(here, there)
+        await named(here, there)
+        vm = here.vms[VM]
+        vm.is_ending = True
+
+        here.source.name_again(A)
+
+        assert "gone from the source" in (await here.heard(PeerLost)).reason

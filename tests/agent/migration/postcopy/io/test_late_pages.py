@@ -1,0 +1,165 @@
+"""What a guest wrote after it was named what its target lacks."""
+
+import asyncio
+import contextlib
+import socket
+import threading
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import pytest
+
+from agent.actions import DigestMemory
+from agent.events import (
+    GuestPaused,
+    MemoryDigested,
+)
+from agent.memory.io.dirty_tracker import DirtyTracker
+from agent.memory.page_runs import Runs, all_pages, no_runs, union
+from agent.migration.postcopy import wire
+from agent.migration.postcopy.events import LateLanded, PullBroke, SendLate
+from protocol.codec import encode_frame
+from protocol.names import Hold, Verify, Workload
+from tests.agent.io.machine import (
+    PATIENCE_S,
+    VM,
+    A,
+    E,
+    machines,
+    spec_of,
+)
+from tests.agent.migration.io.test_migration import pages
+from tests.agent.migration.postcopy.io.test_target import (
+    GREETING,
+    batch,
+    copied,
+    named,
+    needs_kernel,
+    pulled_whole,
+    resumed,
+    switched,
+)
+
+
+class HeldTracker:
+    """Looks once it is let."""
+
+    def __init__(self, tracker: DirtyTracker) -> None:
+        self._tracker = tracker
+        self.goes_on = threading.Event()
+
+    def look(self) -> Runs:
+        assert self.goes_on.wait(PATIENCE_S)
+        return self._tracker.look()
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._tracker, name)
+
+
+@needs_kernel
+async def test_a_worker_lives_until_it_is_known_what_its_guest_wrote_last(tmp_path: Path) -> None:
+    async with machines(tmp_path) as (here, there):
+        await copied(here, there)
+        await named(here, there)
+        here.vms.set_holds(VM, E, Hold.ATTEMPT)
+        await here.heard(GuestPaused)
+        worker, dirty = here.vms[VM].worker, here.source._attempts[A].dirty
+        assert worker is not None
+        assert dirty is not None
+        dirty._tracker = held = HeldTracker(dirty._tracker)
+        here.source.send_late(SendLate(A, 1, 0))
+        here.vms.end_guest(VM)  # the commit was quicker
+        assert not worker._ordered_to_end, "its page table is yet to be read"
+        held.goes_on.set()
+
+        await there.heard(LateLanded)
+        await worker.destroyed()
+        await resumed(here, there)
+        await pulled_whole(there)
+
+
+@needs_kernel
+async def test_a_guest_is_held_at_pages_of_which_none_was_named_before_the_pause(
+    tmp_path: Path,
+) -> None:
+    async with machines(tmp_path) as (here, there):
+        await copied(here, there)
+        outgoing = here.source._attempts[A]
+        assert outgoing.dirty is not None
+        unsent, outgoing.dirty.left = outgoing.dirty.left, no_runs()
+        assert await named(here, there) == 0
+        outgoing.dirty.left = unsent  # as if all of them had been written just now
+        here.vms.set_holds(VM, E, Hold.ATTEMPT)
+        await here.heard(GuestPaused)
+        here.source.send_late(SendLate(A, 1, 0))
+        assert (await there.heard(LateLanded)).pages >= unsent.pages - 1
+
+        await resumed(here, there)
+        await pulled_whole(there)
+
+
+@needs_kernel
+@pytest.mark.parametrize("verify", [Verify.FULL, Verify.SAMPLED])
+async def test_both_ends_leave_out_of_their_digests_what_is_late_and_did_not_travel(
+    tmp_path: Path, verify: Verify
+) -> None:
+    async with machines(tmp_path) as (here, there):
+        await copied(here, there)
+        dirty = here.source._attempts[A].dirty
+        assert dirty is not None
+        unsent, dirty.left = dirty.left, no_runs()
+        await named(here, there)
+        dirty.left = union(unsent, all_pages(2))
+        here.vms.set_holds(VM, E, Hold.ATTEMPT)
+        await here.heard(GuestPaused)
+        here.source.send_late(SendLate(A, 1, 0))
+        here.source.digest(DigestMemory(A, verify))
+        assert (await there.heard(LateLanded)).pages > 0
+
+        there.target.digest(DigestMemory(A, verify))
+
+        ours, theirs = await here.heard(MemoryDigested), await there.heard(MemoryDigested)
+        assert ours.digest == theirs.digest
+        await resumed(here, there)
+        await pulled_whole(there)
+
+
+@needs_kernel
+async def test_a_guest_that_runs_is_not_written_over_by_what_was_late(tmp_path: Path) -> None:
+    async with machines(tmp_path) as (here, there):
+        await copied(here, there)
+        await switched(here, there)
+        closing = here.source.close(A)
+        assert closing is not None
+        await closing  # or it may bring all pages, after which nobody is listened to
+        await resumed(here, there)
+        before = pages(there)[0].copy()
+
+        with socket.create_connection((there.address, there.target.port)) as sock:
+            sock.sendall(encode_frame(GREETING))
+            sock.sendall(batch(page=0, kind=wire.Kind.LATE) + batch(flip=0))
+            while "begins with" not in (await there.heard(PullBroke)).reason:
+                pass  # that was the end of the source's own connection
+
+        assert pages(there)[0, 0] >= before[0], "its registers go on from where they were"
+        assert pages(there)[0, 1] != 7
+
+
+async def test_nobody_writes_over_pages_before_some_were_named(tmp_path: Path) -> None:
+    async with machines(tmp_path) as (here, there):
+        await copied(here, there, spec_of(64 * 4096, Workload("idle")))
+        before = pages(there).copy()
+
+        with socket.create_connection((there.address, there.target.port)) as sock:
+            sock.sendall(encode_frame(GREETING) + batch(kind=wire.Kind.LATE))
+            await asyncio.to_thread(until_hung_up, sock)
+
+        assert np.array_equal(pages(there), before)
+
+
+def until_hung_up(sock: socket.socket) -> None:
+    sock.settimeout(PATIENCE_S)
+    with contextlib.suppress(ConnectionResetError):
+        while sock.recv(4096):
+            pass

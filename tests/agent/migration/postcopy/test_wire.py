@@ -1,0 +1,179 @@
+from dataclasses import replace
+
+import numpy as np
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from agent.memory.page_runs import NO_PAGES, Runs, runs_from_numbers
+from agent.migration.postcopy import wire
+from agent.migration.postcopy.wire import (
+    HEADER_BYTES,
+    PAGES_MAX,
+    WITH_BYTES,
+    Kind,
+    bitmaps,
+    checksum_of,
+    decode_header,
+    decode_numbers,
+    encode,
+    lacking_parts,
+    mark,
+    missing_parts,
+    within,
+)
+from protocol.codec import LENGTH, decode, encode_frame
+from protocol.errors import BadBatch
+from protocol.messages import Message
+from protocol.names import PAGE_BYTES, AttemptId, Fill, VmSpec, Workload
+
+A = AttemptId(7)
+PAGES = 1000
+SPEC = VmSpec(PAGES * PAGE_BYTES, Workload("wave"), Fill.ZERO, 1)
+
+
+def runs_of(pages: set[int]) -> Runs:
+    return runs_from_numbers(np.array(sorted(pages), np.int64))
+
+
+def pages_of() -> st.SearchStrategy[set[int]]:
+    return st.sets(st.integers(0, PAGES - 1))
+
+
+def content_of(numbers: list[int]) -> wire.Content:
+    content = np.zeros((len(numbers), 512), np.uint64)
+    content[:, 3] = np.array(numbers, np.uint64) + np.uint64(1)
+    return content
+
+
+@settings(max_examples=100, deadline=None)
+@given(
+    st.sets(st.integers(0, PAGES - 1), min_size=1, max_size=PAGES_MAX),
+    st.sampled_from([kind for kind in Kind if kind is not Kind.LATE_ENDED]),
+)
+def test_a_batch_comes_back_as_it_was_sent(pages: set[int], kind: Kind) -> None:
+    numbers = sorted(pages)
+    payload = content_of(numbers)[: len(numbers) if kind in WITH_BYTES else 0]
+    head = encode(A, kind, np.array(numbers), payload)
+
+    header = decode_header(head[:HEADER_BYTES])
+    named = head[HEADER_BYTES:]
+
+    assert (header.attempt, header.kind) == (A, kind)
+    assert decode_numbers(header, named, PAGES).tolist() == numbers
+    assert header.payload_bytes == len(payload) * 4096
+    assert header.checksum == checksum_of(named, payload)
+
+
+def test_the_end_of_what_is_late_names_no_page() -> None:
+    ended = encode(A, Kind.LATE_ENDED, NO_PAGES)
+
+    header = decode_header(ended)
+    assert (header.kind, header.pages, header.payload_bytes) == (Kind.LATE_ENDED, 0, 0)
+    assert len(decode_numbers(header, b"", PAGES)) == 0
+
+
+@settings(max_examples=300, deadline=None)
+@given(st.binary(min_size=HEADER_BYTES, max_size=HEADER_BYTES), st.data())
+def test_hostile_bytes_are_refused_or_stay_within_the_vm(noise: bytes, data: st.DataObject) -> None:
+    good = encode(A, Kind.PAGES, np.array([1, 2, 999]), content_of([1, 2, 999]))
+    at = data.draw(st.integers(0, HEADER_BYTES - 1))
+    for header in (noise, good[:at] + noise[:1] + good[at + 1 : HEADER_BYTES]):
+        try:
+            read = decode_header(header)
+            named = data.draw(st.binary(min_size=read.numbers_bytes, max_size=read.numbers_bytes))
+            numbers = decode_numbers(read, named, PAGES)
+        except BadBatch:
+            continue
+        assert read.pages <= PAGES_MAX
+        assert read.payload_bytes in (0, read.pages * 4096)
+        assert len(numbers) == 0 or 0 <= numbers.min() <= numbers.max() < PAGES
+        assert (np.diff(numbers) > 0).all()
+
+
+@pytest.mark.parametrize("numbers", [[5, 5], [6, 5], [0, PAGES]])
+def test_pages_that_do_not_ascend_or_are_not_the_vms_are_refused(numbers: list[int]) -> None:
+    head = encode(A, Kind.PAGES, np.array(numbers), content_of(numbers))
+
+    with pytest.raises(BadBatch):
+        decode_numbers(decode_header(head[:HEADER_BYTES]), head[HEADER_BYTES:], PAGES)
+
+
+@settings(max_examples=100, deadline=None)
+@given(st.integers(1, 100), st.data())
+def test_a_map_travels_whole_in_however_many_parts(pages: int, data: st.DataObject) -> None:
+    named = np.array(data.draw(st.lists(st.booleans(), min_size=pages, max_size=pages)))
+    got = np.zeros(pages, np.bool_)
+
+    for part in missing_parts(A, named):
+        new = mark(got, part.first, part.bitmap)
+        assert named[new].all()
+        assert len(mark(got, part.first, part.bitmap)) == 0, "a page is new once"
+
+    assert got.tolist() == named.tolist()
+    parts = lacking_parts(A, named)
+    assert [part.is_last for part in parts] == [False] * (len(parts) - 1) + [True]
+
+
+def test_a_large_map_is_cut_and_parts_without_a_page_are_left_out(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(wire, "PART_BYTES", 4)
+    named = np.zeros(200, np.bool_)
+    named[[9, 20, 190]] = True
+
+    assert [(first, len(bits)) for first, bits in bitmaps(named)] == [(8, 2), (184, 1)]
+
+
+def test_a_part_of_a_map_fits_into_a_field_of_a_message() -> None:
+    missing = np.ones(8 << 18, np.bool_)  # of 8 GiB
+
+    parts: list[Message] = [*missing_parts(A, missing), *lacking_parts(A, missing)]
+    for part in parts:
+        assert decode(encode_frame(part)[LENGTH.size :]) == part
+
+
+def test_only_pages_of_the_vm_can_be_asked_for() -> None:
+    assert within((0, 9), 10) == [0, 9]
+    for pages in ((10,), (-1,)):
+        with pytest.raises(BadBatch):
+            within(pages, 10)
+
+
+def test_what_a_worker_looks_at_before_its_guest_runs_is_never_missing() -> None:
+    unsent = runs_from_numbers(np.array([0, 1, 30]))
+
+    assert wire.missing_of(unsent, SPEC).numbers().tolist() == [1, 30]
+    assert wire.travelling_of(unsent, SPEC).numbers().tolist() == [0]
+
+
+@given(pages_of(), pages_of(), st.booleans())
+def test_each_page_that_is_dirty_travels_or_is_missing_and_none_is_both(
+    early: set[int], late: set[int], has_disk: bool
+) -> None:
+    spec = replace(SPEC, workload=Workload("ledger" if has_disk else "wave"))
+    named = wire.missing_of(runs_of(early), spec)
+    more = wire.missing_besides(named, runs_of(late), spec)
+    travelling = wire.travelling_of(runs_of(early | late), spec)
+
+    sets = [set(runs.numbers().tolist()) for runs in (named, more, travelling)]
+    assert sum(map(len, sets)) == len(set.union(*sets))
+    assert set.union(*sets) >= early | late
+    assert sets[1] | sets[2] <= early | late
+
+
+def test_pages_between_two_that_are_missing_are_missing_too_if_they_are_few() -> None:
+    near, far = 5 + wire.GAP_PAGES + 1, 5 + wire.GAP_PAGES + 2
+
+    assert wire.missing_of(runs_from_numbers(np.array([5, near])), SPEC).pages == near - 5 + 1
+    assert wire.missing_of(runs_from_numbers(np.array([5, far])), SPEC).pages == 2
+
+
+@pytest.mark.parametrize(("most_pages", "travel"), [(1, [0]), (2, [0, 40, 41])])
+def test_what_is_late_travels_unless_it_is_too_much(most_pages: int, travel: list[int]) -> None:
+    unsent, named = runs_of({0, 10, 40, 41}), runs_of({10})
+
+    late = wire.late_of(unsent, named, SPEC, most_pages)
+
+    assert late.travel.numbers().tolist() == travel
+    assert late.absent.numbers().tolist() == ([] if 40 in travel else [40, 41])

@@ -1,0 +1,30 @@
+import ssl
+
+import pytest
+
+from agent.migration.stream.io.tls_certificate import Credentials
+from protocol.errors import Refused
+
+
+def test_each_life_has_a_key_of_its_own_and_shows_its_certificate_alone() -> None:
+    one, other = Credentials().begun(), Credentials()
+
+    assert one.certificate != other.certificate
+    assert one.certificate == one.certificate
+    assert b"PRIVATE" not in one.certificate
+    assert "CERTIFICATE" in ssl.DER_cert_to_PEM_cert(one.certificate)
+
+
+@pytest.mark.parametrize("peers", [[], [b""], [b"no certificate"]])
+def test_nobody_is_trusted_without_a_certificate(peers: list[bytes]) -> None:
+    with pytest.raises(Refused, match="other node has no certificate"):
+        Credentials().context(peers, is_server=True)
+
+
+def test_bytes_that_are_no_certificate_keep_nobody_else_out() -> None:
+    known = Credentials().certificate
+
+    trust = Credentials().context([b"no certificate", known], is_server=True)
+
+    assert trust.get_ca_certs(binary_form=True) == [known]
+    assert trust.minimum_version is ssl.TLSVersion.TLSv1_3

@@ -1,0 +1,151 @@
+"""What a stream of pages promises, kept over an encrypted connection."""
+
+import asyncio
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import closing
+
+import numpy as np
+import pytest
+
+from agent.memory.page_runs import runs_from_numbers
+from agent.migration.stream.io.connection import Stream, StreamClosed
+from agent.migration.stream.io.pages import vectors_of
+from agent.migration.stream.io.tls_connection import EncryptedStream, stream_over
+from agent.migration.stream.io.tls_socket import PIECE_BYTES, EncryptedSocket
+from protocol.errors import PeerUnreachable
+from tests.agent.migration.stream.io.encrypted_ground import shaken
+from tests.agent.migration.stream.io.page_ground import PATIENCE_S, Memory, path, tcp_pair
+
+SILENCE_S = 0.3
+
+
+def pair() -> tuple[EncryptedSocket, EncryptedSocket]:
+    return asyncio.run(shaken(tcp_pair()))
+
+
+@pytest.fixture
+def ends() -> Iterator[tuple[Stream, Stream]]:
+    here, there = pair()
+    with (
+        closing(stream_over(here, SILENCE_S)) as one,
+        closing(stream_over(there, SILENCE_S)) as two,
+    ):
+        yield one, two
+
+
+def test_a_connection_decides_how_its_stream_works(ends: tuple[Stream, Stream]) -> None:
+    plain, other = tcp_pair()
+    with other, closing(stream_over(plain, SILENCE_S)) as stream:
+        assert type(stream) is Stream
+    assert all(type(end) is EncryptedStream for end in ends)
+
+
+@pytest.mark.parametrize("count", [1, PIECE_BYTES - 1, PIECE_BYTES, 3 * PIECE_BYTES + 5])
+def test_pieces_of_any_length_arrive_whole(ends: tuple[Stream, Stream], count: int) -> None:
+    here, there = ends
+    data, target = np.random.default_rng(7).bytes(count), bytearray(count)
+    sending = threading.Thread(target=here.send, args=(data,))
+    sending.start()
+    there.receive_into(memoryview(target))
+    sending.join(PATIENCE_S)
+    assert target == data
+
+
+def test_pages_leave_from_a_file_and_from_where_they_lie_apart() -> None:
+    here, there = pair()
+    with (
+        closing(Memory(64)) as source,
+        closing(Memory(64)) as target,
+        closing(stream_over(here, SILENCE_S)) as out,
+        closing(stream_over(there, SILENCE_S)) as back,
+    ):
+        source.array[:] = np.arange(64 * 512, dtype=np.uint64).reshape(64, 512)
+        apart = runs_from_numbers(np.arange(0, 32, 2))
+        out.send_vectors(vectors_of(apart, source.array))
+        out.send_file(source.fd, 32 * 4096, 32 * 4096)
+
+        back.receive_vectors(vectors_of(apart, target.array))
+        back.receive_into(target.array[32:].data.cast("B"))
+
+        assert np.array_equal(target.array[0:32:2], source.array[0:32:2])
+        assert np.array_equal(target.array[32:], source.array[32:])
+        assert not target.array[1:32:2].any()
+
+
+def test_silence_ends_a_transfer_and_not_a_wait_between_rounds(ends: tuple[Stream, Stream]) -> None:
+    here, there = ends
+    began_s = time.monotonic()
+    with pytest.raises(PeerUnreachable, match=r"no byte moved .* for 0\.3 s"):
+        there.receive_into(memoryview(bytearray(100)))
+    assert SILENCE_S * 0.9 <= time.monotonic() - began_s < PATIENCE_S
+
+    waiting = threading.Thread(target=there.await_bytes)
+    waiting.start()
+    waiting.join(2 * SILENCE_S)
+    assert waiting.is_alive()
+    here.send(b"a round")
+    waiting.join(PATIENCE_S)
+    assert not waiting.is_alive()
+
+
+def test_what_came_with_the_last_read_is_not_waited_for(ends: tuple[Stream, Stream]) -> None:
+    here, there = ends
+    here.send(b"the end of a round, and the next one")
+    end, rest = bytearray(18), bytearray(18)
+    there.receive_into(memoryview(end))
+
+    there.await_bytes()
+    there.receive_into(memoryview(rest))
+
+    assert end + rest == b"the end of a round, and the next one"
+
+
+def test_a_peer_that_reads_nothing_is_not_waited_for(ends: tuple[Stream, Stream]) -> None:
+    with pytest.raises(PeerUnreachable, match="no byte moved"):
+        ends[0].send(bytes(64 << 20))
+
+
+def test_another_thread_ends_a_transfer(ends: tuple[Stream, Stream]) -> None:
+    here, there = pair()
+    here_stream, patient = stream_over(here, SILENCE_S), stream_over(there, PATIENCE_S)
+    ended: list[BaseException] = []
+
+    def receive() -> None:
+        try:
+            patient.receive_into(memoryview(bytearray(100)))
+        except StreamClosed as error:
+            ended.append(error)
+
+    with closing(here_stream), closing(patient):
+        receiving = threading.Thread(target=receive)
+        receiving.start()
+        patient.interrupt()
+        receiving.join(PATIENCE_S)
+    assert len(ended) == 1
+
+
+def test_bytes_that_were_changed_on_their_way_break_the_stream(ends: tuple[Stream, Stream]) -> None:
+    here, there = pair()
+    with here, closing(stream_over(there, SILENCE_S)) as stream:
+        sealed = bytearray(here.session.encrypt(b"pages"))
+        sealed[-1] ^= 1
+        super(EncryptedSocket, here).sendall(sealed)
+        with pytest.raises(PeerUnreachable, match="a stream of pages broke"):
+            stream.receive_into(memoryview(bytearray(5)))
+
+
+@pytest.mark.parametrize("checked", [True, False])
+@pytest.mark.parametrize("streams", [1, 2])
+def test_rounds_arrive_as_they_do_without_encryption(streams: int, checked: bool) -> None:
+    with path(6_000, streams, pair, checked=checked) as way:
+        pages = np.random.default_rng(7).integers(1, 2**63, (6_000, 512), np.uint64)
+        way.source.array[:] = pages
+        some = runs_from_numbers(np.arange(0, 6_000, 3))
+        way.send(0, runs_from_numbers(np.arange(6_000)))
+        way.landed()
+        way.source.array[0::3] += np.uint64(1)
+        way.send(1, some)
+        way.landed()
+        assert np.array_equal(way.source.array, way.target.array)

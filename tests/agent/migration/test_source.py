@@ -1,0 +1,400 @@
+from dataclasses import replace
+from typing import get_args
+
+import pytest
+
+from agent.actions import (
+    CloseAttempt,
+    Connect,
+    DestroyVm,
+    Note,
+    SayToPeer,
+    SendLastPages,
+    SendRound,
+    SetHolds,
+    Tell,
+)
+from agent.config import Limits
+from agent.events import (
+    Connected,
+    GuestPaused,
+    GuestResumed,
+    GuestSettled,
+    LastPagesSent,
+    MemoryDigested,
+    PagesMoved,
+    PeerLost,
+    PeerSaid,
+    RoundSent,
+    VmDestroyed,
+)
+from agent.migration.context import DeadlinePassed, LeaderHeard, VmLost, gave_up
+from agent.migration.postcopy.events import (
+    MapDrawn,
+    PeerLeft,
+    PullBroke,
+    PullJoined,
+    PullServed,
+    Superseded,
+)
+from agent.migration.reconnect_events import CopyBroke, Reconnected
+from agent.migration.source import begin, step
+from agent.migration.source_reconnect import RESUMES_MAX
+from agent.migration.source_states import (
+    MOVES,
+    AwaitingState,
+    Connecting,
+    Consenting,
+    Copying,
+    Deciding,
+    Digesting,
+    Done,
+    Draining,
+    Event,
+    GivenUp,
+    Landing,
+    Leaving,
+    Listing,
+    OpeningStorage,
+    Pausing,
+    Ready,
+    Reconnecting,
+    SendingLast,
+    Serving,
+    State,
+    Switch,
+    Trip,
+    diagram,
+    step_of,
+)
+from agent.migration.source_switchover import words_of_consent
+from protocol.messages import (
+    Abandoned,
+    Consented,
+    Decided,
+    DeviceState,
+    Ended,
+    Migrate,
+    MigrationMessage,
+    MissingPages,
+    MissingTaken,
+    OpenStorage,
+    Progress,
+    RoundEnded,
+    RoundReceived,
+    RoundRecord,
+    StateReceived,
+    StorageOpened,
+)
+from protocol.names import AttemptId, Decision, Epoch, Hold, Step, Verify
+from tests.agent.ground import CLUSTER, CSV, LAN, TERM, VM, here, life, member
+from tests.agent.machines import declared, meet_all
+
+A, E = AttemptId(3), Epoch(4)
+ORDER = Migrate(
+    CLUSTER, TERM, life("a"), A, VM, E, member("b"), (CSV, LAN), "token", Verify.FULL, "2008r2"
+)
+ENOUGH = RoundRecord(0, 64, 0, 64 * 4096, 0.1, dirty_pages_at_end=3)
+MUCH = replace(ENOUGH, dirty_pages_at_end=60)
+LAST = RoundRecord(1, 3, 0, 3 * 4096, 0.001, 0)
+TRIP = Trip(CSV, (ENOUGH,), stop_reason="small enough")
+SWITCH = Switch(TRIP, asked_s=1.0, part_s=1.0, steps=9, digest=b"d")
+ABORTED = Decided(CLUSTER, TERM, life("a"), A, VM, Epoch(5), Decision.ABORTED, "the target died")
+COMMITTED = replace(ABORTED, decision=Decision.COMMITTED, reason="")
+ENDED = Ended(CLUSTER, TERM, life("a"), A, True, Decision.ABORTED, ())
+TOLD = gave_up(ORDER, here(), Step.ROUND, "the target was lost")
+ENDED_WELL = replace(ENDED, decision=Decision.COMMITTED)
+BLIND = replace(ORDER, verify=Verify.OFF)
+AT_ONCE = replace(SWITCH, digest=b"", at_once=True)
+"""The target was asked for all when the guest stood."""
+
+LEAVING = replace(TRIP, post_copy=True)
+PULLED = replace(SWITCH, trip=replace(LEAVING, opened=True), digest=b"")
+"""A switch that leaves pages behind; its disks are open at the target."""
+
+SHARED = replace(PULLED, trip=LEAVING)
+"""The same, with files that this node has to let go of first."""
+
+PARTS = (MissingPages(A, 0, b"\x0f"),)
+
+SLOWED = replace(TRIP, rounds=(MUCH,), throttle=0.3)
+"""Its guest loses time: the trip of a policy that throttles."""
+
+BEFORE_CONSENT: list[State] = [
+    Connecting(),
+    Copying(Trip(CSV)),
+    Landing(TRIP, 2.0),
+    Ready(TRIP, 0.5),
+    Reconnecting(replace(TRIP, rounds=()), 1.0, "reset"),
+    Listing(TRIP, 0.5),
+    Listing(TRIP, 0.5, again=True),
+    Pausing(SWITCH),
+    Draining(SWITCH, 2),
+    SendingLast(SWITCH),
+    Digesting(SHARED),
+    AwaitingState(SWITCH),
+    OpeningStorage(SWITCH),
+    Consenting(SWITCH),
+]
+STATES: list[State] = [
+    *BEFORE_CONSENT,
+    Copying(Trip(CSV), landed=True),
+    Landing(replace(TRIP, rounds=(MUCH,)), 2.0),
+    Copying(replace(SLOWED, rounds=())),
+    Copying(replace(SLOWED, rounds=()), landed=True),
+    Landing(SLOWED, 2.0),
+    Reconnecting(TRIP, 1.0),
+    Copying(replace(TRIP, rounds=(), resumed=RESUMES_MAX)),
+    Deciding(SWITCH),
+    Deciding(SWITCH, lost=True),
+    Listing(LEAVING, 0.5, opening=True),
+    Listing(LEAVING, 0.5, ready=True),
+    Pausing(PULLED),
+    Pausing(SHARED),
+    Draining(PULLED, 2),
+    Draining(SHARED, 2),
+    OpeningStorage(SHARED),
+    Consenting(PULLED),
+    SendingLast(AT_ONCE),
+    SendingLast(AT_ONCE, opened=True),
+    OpeningStorage(AT_ONCE),
+    Deciding(PULLED),
+    Deciding(PULLED, served=MUCH),
+    Serving(ENDED_WELL, TRIP),
+    Serving(ENDED_WELL, TRIP, broken_s=1.0),
+    Serving(ENDED_WELL, TRIP, has_left=True),
+    Leaving(replace(ENDED, decision=Decision.COMMITTED)),
+    GivenUp(TOLD),
+    Done(ENDED),
+]
+SAID: list[MigrationMessage] = [
+    RoundReceived(A, 0, 64),
+    StateReceived(A, b"d", 0.0),
+    StateReceived(A, b"x", 0.0),
+    StateReceived(A, b"", 0.0),
+    StorageOpened(A),
+    Abandoned(A, "no memory"),
+    OpenStorage(A, E),
+    MissingTaken(A, 60),
+    MissingTaken(A, 0, "its kernel cannot."),
+]
+EVENTS: list[Event] = [
+    Connected(A, CSV),
+    PagesMoved(A, 7),
+    RoundSent(A, ENOUGH),
+    RoundSent(A, MUCH),
+    LastPagesSent(A, LAST, b"d", 0.01),
+    MemoryDigested(A, b"d", 0.01),
+    *(PeerSaid(A, message) for message in SAID),
+    PeerLost(A, "reset"),
+    CopyBroke(A, "reset"),
+    Reconnected(A, LAN),
+    GuestPaused(VM, 9, 0.001),
+    GuestPaused(VM, 9, 0.001, unanswered=2),
+    GuestSettled(VM),
+    GuestResumed(VM, 0.001),
+    VmDestroyed(VM),
+    ABORTED,
+    COMMITTED,
+    LeaderHeard(),
+    DeadlinePassed(),
+    VmLost("its worker ended"),
+    MapDrawn(A, PARTS),
+    PullJoined(A),
+    PullBroke(A, "it broke."),
+    PullBroke(A, "the target gave up", is_over=True),
+    PullServed(A, MUCH),
+    PeerLeft("node b was removed"),
+    Superseded(),
+]
+
+EDGE = ("Connected", "Reconnected", "RoundSent", "LastPagesSent", "MemoryDigested")
+REFUSED = {
+    *(
+        (type(state).__name__, event)
+        for state in BEFORE_CONSENT
+        for event in (*EDGE, "Decided committed")
+    ),
+    *((state, event) for state in ("Deciding", "Serving", "Leaving") for event in EDGE),
+    ("Serving", "Decided aborted"),
+    ("Leaving", "Decided aborted"),
+    ("GivenUp", "Decided committed"),
+    ("Done", "Decided committed"),
+} - {
+    ("Connecting", "Connected"),
+    ("Reconnecting", "Reconnected"),
+    ("Copying", "RoundSent"),
+    ("SendingLast", "LastPagesSent"),
+    ("Digesting", "MemoryDigested"),
+}
+
+
+def test_every_event_in_every_state_is_decided_or_refused_on_purpose() -> None:
+    with_files = replace(here(), has_files=True)
+    heres = [here(), here(linked=False), here(holds=Hold.ATTEMPT), here(limits=HASTY), with_files]
+
+    moves, refused = set(), set()
+    for order in (ORDER, replace(BLIND, policy="post-copy")):
+        made, no = meet_all(
+            STATES,
+            EVENTS,
+            heres,
+            lambda state, event, at, order=order: step(state, event, order, at, 2.0),  # type: ignore[misc]
+        )
+        moves |= made
+        refused |= no
+
+    assert refused == REFUSED
+    said = {type(message).__name__ for message in SAID} - {"RoundReceived", "Abandoned"}
+    assert moves == declared(MOVES, said) | OUT_OF_TURN
+    assert {type(event) for event in EVENTS} == set(get_args(Event)), "a new event needs a row"
+    assert {type(state) for state in STATES} == set(get_args(State)), "a new state needs a row"
+
+
+HASTY = Limits(resume_grace_s=0.0)
+"""A node that never goes on over another connection."""
+
+OUT_OF_TURN = {
+    (was, "RoundReceived", "GivenUp")
+    for was in (
+        "Connecting",
+        "Ready",
+        "Reconnecting",
+        "Listing",
+    )
+} | {("Listing", said, "GivenUp") for said in ("MissingTaken", "StorageOpened")}
+"""A round that nobody sent, and answers that nobody asked for. In the later states the round is
+that of the last pages, and in time.
+"""
+
+
+def test_the_picture_shows_every_state() -> None:
+    picture = diagram()
+
+    assert picture.startswith("stateDiagram-v2\n    [*] --> Connecting\n")
+    for state in get_args(State):
+        assert state.__name__ in picture
+
+
+def test_every_state_has_a_step_by_its_name() -> None:
+    assert step_of(Copying(Trip(CSV))) is Step.FIRST_ROUND
+    assert step_of(Copying(TRIP)) is Step.ROUND
+    assert step_of(GivenUp(TOLD)) is Step.ROUND
+    assert all(isinstance(step_of(state), Step) for state in STATES)
+
+
+ALL = (PeerSaid(A, StorageOpened(A)),)
+SENT = LastPagesSent(A, LAST, b"", 0.0)
+
+
+def test_what_is_not_compared_and_has_no_files_is_asked_for_when_the_guest_stands() -> None:
+    paused = here(holds=Hold.ATTEMPT)
+    _, actions = step(Pausing(SWITCH), GuestPaused(VM, 77, 0.002), BLIND, paused, 1.002)
+    assert actions[:-1] == (
+        SendLastPages(A, 1, Verify.OFF),
+        SayToPeer(A, DeviceState(A, VM, E, 1, 77, b"", with_storage=True)),
+    )
+
+    with_files = replace(paused, has_files=True)
+    _, actions = step(Pausing(SWITCH), GuestPaused(VM, 77, 0.002), BLIND, with_files, 1.002)
+    assert not any(isinstance(action, SayToPeer) for action in actions)
+
+
+def test_the_pause_is_counted_from_when_the_guest_was_told() -> None:
+    state, _ = step(Pausing(SWITCH), GuestPaused(VM, 77, 0.002), BLIND, here(), SWITCH.part_s + 0.5)
+
+    assert isinstance(state, SendingLast)
+    assert {part.name: round(part.seconds, 6) for part in state.switch.parts} == {"pause": 0.002}
+
+
+@pytest.mark.parametrize("sent_after", [0, 1])
+def test_it_consents_once_all_is_sent_received_and_opened_in_whatever_order(
+    sent_after: int,
+) -> None:
+    paused, events = here(holds=Hold.ATTEMPT), list[Event](ALL)
+    events.insert(sent_after, SENT)
+    state: State = SendingLast(replace(AT_ONCE, part_s=1.0))
+
+    told = []
+    for at, event in enumerate(events, 1):
+        state, actions = step(state, event, BLIND, paused, 1.0 + at / 1000)
+        told += [action.message for action in actions if isinstance(action, Tell)]
+        assert bool(told) == isinstance(state, Deciding) == (at == len(events))
+
+    (consent,) = told
+    assert isinstance(consent, Consented)
+    assert isinstance(state, Deciding)
+    assert state.switch.trip.rounds == (ENOUGH, LAST)
+    assert [part.name for part in state.switch.parts] == ["last pages", "storage"]
+
+
+def test_a_migration_that_meets_no_trouble() -> None:
+    state, actions = begin(ORDER, here())
+    assert isinstance(actions[1], Connect)
+    assert actions[1].networks == (CSV, LAN)
+
+    state, actions = step(state, Connected(A, CSV), ORDER, here(), 0.0)
+    assert SendRound(A, 0) in actions
+    state, actions = step(state, RoundSent(A, ENOUGH), ORDER, here(), 1.0)
+    assert actions == (SayToPeer(A, RoundEnded(A, 0, 64)),)
+
+    state, actions = step(state, PeerSaid(A, RoundReceived(A, 0, 64)), ORDER, here(), 1.0)
+    _, told, hold = actions
+    assert isinstance(told, Tell)
+    assert isinstance(told.message, Progress)
+    assert told.message.reason == "The 3 pages that are left travel within 38 ms."
+    assert hold == SetHolds(VM, E, Hold.ATTEMPT)
+
+    paused = here(holds=Hold.ATTEMPT)
+    state, actions = step(state, GuestPaused(VM, 77, 0.002), ORDER, paused, 1.002)
+    assert actions[0] == SendLastPages(A, 1, Verify.FULL)
+    state, actions = step(state, LastPagesSent(A, LAST, b"d", 0.010), ORDER, paused, 1.015)
+    assert actions == (
+        SayToPeer(A, RoundEnded(A, 1, 3)),
+        SayToPeer(A, DeviceState(A, VM, E, 1, 77, b"d")),
+    )
+    state, actions = step(state, PeerSaid(A, StateReceived(A, b"d", 0.010)), ORDER, paused, 1.030)
+    assert actions[-1] == SayToPeer(A, OpenStorage(A, E))
+    state, actions = step(state, PeerSaid(A, StorageOpened(A)), ORDER, paused, 1.031)
+    said, noted = actions
+    assert noted == Note("info", words_of_consent(A), VM)
+    assert isinstance(said, Tell)
+    assert isinstance(said.message, Consented)
+
+    state, actions = step(state, COMMITTED, ORDER, paused, 1.041)
+    assert actions == (CloseAttempt(A), DestroyVm(VM, moved=True))
+    state, actions = step(state, VmDestroyed(VM), ORDER, here(), 1.1)
+    (last,) = actions
+    assert isinstance(last, Tell)
+    ended = last.message
+    assert isinstance(ended, Ended)
+    assert (ended.verified, ended.rounds) == (True, (ENOUGH, LAST))
+    assert ended.stop_reason == told.message.reason
+    assert {part.name: round(part.seconds, 6) for part in ended.parts} == {
+        "pause": 0.002,
+        "last pages": 0.008,
+        "verify": 0.020,
+        "storage": 0.001,
+        "commit": 0.010,
+    }
+    assert state == Done(ended)
+
+
+@pytest.mark.parametrize("state", BEFORE_CONSENT, ids=lambda state: type(state).__name__)
+def test_until_the_consent_a_lost_target_costs_nothing(state: State) -> None:
+    after, actions = step(state, PeerLost(A, "reset"), ORDER, here(holds=Hold.ATTEMPT), 2.0)
+
+    assert isinstance(after, GivenUp)
+    assert actions == (SetHolds(VM, E, Hold.NONE), CloseAttempt(A), Tell(after.told))
+    assert after.told.reason == "The target was lost: reset"
+
+
+@pytest.mark.parametrize("state", BEFORE_CONSENT, ids=lambda state: type(state).__name__)
+def test_until_the_consent_an_abort_gives_the_guest_back_under_its_new_epoch(state: State) -> None:
+    held = here(holds=Hold.ATTEMPT | Hold.OPERATOR)
+    after, actions = step(state, ABORTED, ORDER, held, 2.0)
+
+    assert isinstance(after, Done)
+    assert SayToPeer(A, Abandoned(A, "the target died")) in actions
+    assert SetHolds(VM, Epoch(5), Hold.OPERATOR) in actions, "only the attempt's own hold goes"
+    assert actions[-1] == Tell(after.ended)

@@ -1,0 +1,39 @@
+"""A host with the guest of a service: `python -m tests.agent.network.io.service_host MEMORY_FD ADDRESS`.
+
+It makes the adapter and says so, then obeys lines: `in` lets the guest run, `out` makes it stand.
+"""
+
+import os
+import select
+import sys
+
+from agent.guests.service import ConnectionPages, Service
+from agent.memory.io.guest_memory import VmMemory
+from agent.network.io.adapter import Adapter
+from protocol.names import Workload
+
+MEMORY_BYTES = 4 << 20
+LEASE_S = 2.0
+
+
+def main(memory_fd: int, address: str) -> None:
+    memory = VmMemory(memory_fd, MEMORY_BYTES).array
+    adapter, pages = Adapter(address), ConnectionPages(memory)
+    guest = Service(Workload("service"), memory, adapter)
+    adapter.make()
+    print("made", flush=True)
+    while order := os.read(0, 16):
+        if order == b"in\n":
+            adapter.plug_in(pages.stored, LEASE_S)
+            print("in", flush=True)
+            while not select.select([0], [], [], 0)[0]:
+                adapter.live(LEASE_S)
+                if not guest.step(100):
+                    select.select([0, adapter.fd], [], [], 0.1)
+        else:
+            adapter.pull_out(pages.store, pages.room_bytes)
+            print("out", flush=True)
+
+
+if __name__ == "__main__":
+    main(int(sys.argv[1]), sys.argv[2])

@@ -1,0 +1,261 @@
+"""A VM's adapter between two hosts of a real wire, with clients on a third."""
+
+import contextlib
+import os
+import secrets
+import signal
+import socket
+import subprocess
+import sys
+import time
+import zlib
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from agent.guests.service import ConnectionPages, Service
+from agent.memory.io.guest_memory import VmMemory
+from agent.network.tcp_state import packed
+from lab.fabric.layout import Layout
+from lab.home import Home
+from lab.netns.entering import inside
+from lab.process.fork_server import ROOT
+from lab.topology.topology import parse_topology
+from protocol.names import VmName, Workload
+from tests.agent.network.io.service_host import MEMORY_BYTES
+from tests.live.wires import made, needs_rights
+
+pytestmark = needs_rights
+ADDRESS, PORT = "10.0.1.254", 7
+PATIENCE_S = 20.0
+HOSTS = """
+name: {name}
+networks: {{wire: {{subnet: 10.0.1.0/24}}}}
+nodes: {{n1: , n2: , clients: }}
+"""
+
+
+class Host:
+    """Where the VM can be: a process that has its memory, and an adapter that is not plugged in."""
+
+    def __init__(self, namespace: str, memory: VmMemory) -> None:
+        argv = [
+            sys.executable,
+            "-m",
+            "tests.agent.network.io.service_host",
+            str(memory.fd),
+            ADDRESS,
+        ]
+
+        def start() -> "subprocess.Popen[str]":
+            return subprocess.Popen(
+                argv,
+                cwd=ROOT,
+                pass_fds=[memory.fd],
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                text=True,
+            )
+
+        self.process = inside(namespace, start)
+        self.hear("made")
+
+    def order(self, word: str) -> None:
+        """`in`: the guest runs here. `out`: it stands still, and its pages have all."""
+        assert self.process.stdin is not None
+        self.process.stdin.write(f"{word}\n")
+        self.process.stdin.flush()
+        self.hear(word)
+
+    def hear(self, word: str) -> None:
+        assert self.process.stdout is not None
+        assert self.process.stdout.readline() == f"{word}\n"
+
+    def end(self) -> None:
+        self.process.kill()
+        self.process.communicate()
+
+
+@dataclass
+class Talk:
+    """A client's connection, which checks every answer."""
+
+    sock: socket.socket
+    heard: bytes = b""
+    lines: int = 0
+
+    def say(self, words: bytes) -> None:
+        self.sock.sendall(words)
+        self.heard += words
+
+    def check(self) -> None:
+        self.lines += 1
+        right = b"%d %d %08x\n" % (self.lines, len(self.heard), zlib.crc32(self.heard))
+        said = b""
+        while not said.endswith(b"\n"):
+            got = self.sock.recv(4096)
+            assert got, "the guest hung up"
+            said += got
+        assert said == right
+
+
+@pytest.fixture
+def wire(tmp_path: Path) -> Iterator[Layout]:
+    topology = parse_topology(HOSTS.format(name=f"wires-{secrets.token_hex(4)}"))
+    with made(topology, Home(tmp_path / "home")) as layout:
+        yield layout
+
+
+@pytest.fixture
+def memory() -> Iterator[VmMemory]:
+    memory = VmMemory.create(VmName("vm"), MEMORY_BYTES)
+    os.set_inheritable(memory.fd, True)
+    Service(Workload("service"), memory.array, None).boot(1)  # type: ignore[arg-type]
+    yield memory
+    memory.close()
+
+
+@contextlib.contextmanager
+def host(layout: Layout, node: str, memory: VmMemory) -> Iterator[Host]:
+    one = Host(layout.namespaces[node], memory)
+    try:
+        yield one
+    finally:
+        one.end()
+
+
+def client(layout: Layout) -> Talk:
+    """Wires that were just made pass nothing at first."""
+    until_s = time.monotonic() + PATIENCE_S
+    while True:
+        sock = inside(layout.namespaces["clients"], socket.socket)
+        sock.settimeout(PATIENCE_S)
+        try:
+            sock.connect((ADDRESS, PORT))
+        except OSError:
+            sock.close()
+            if time.monotonic() > until_s:
+                raise
+        else:
+            return Talk(sock)
+
+
+def test_connections_go_on_at_another_host_with_every_byte_once(
+    wire: Layout, memory: VmMemory
+) -> None:
+    with host(wire, "n1", memory) as first, host(wire, "n2", memory) as second:
+        first.order("in")
+        talks = [client(wire) for _ in range(20)]
+        for talk in talks:
+            talk.say(b"at the first host\n")
+            talk.check()
+            talk.say(b"half a li")
+        first.order("out")
+        for talk in talks[::2]:
+            talk.say(b"ne, said to nobody\n")  # the kernel keeps it, since it was told to hold back
+        second.order("in")
+        first.end()
+        for talk in talks[1::2]:
+            talk.say(b"ne, said to the second\n")
+        for talk in talks:
+            talk.check()
+        newcomer = client(wire)
+        newcomer.say(b"hello\n")
+        newcomer.check()
+        for talk in (*talks, newcomer):
+            talk.sock.close()
+
+
+def test_what_the_guest_has_not_heard_yet_goes_along(wire: Layout, memory: VmMemory) -> None:
+    with host(wire, "n1", memory) as first, host(wire, "n2", memory) as second:
+        first.order("in")
+        talk = client(wire)
+        talk.say(b"first\n")
+        talk.check()
+        first.process.send_signal(signal.SIGSTOP)
+        talk.say(bytes(100_000) + b"\n")  # more than its kernel takes of it
+        assert first.process.stdin is not None
+        first.process.stdin.write("out\n")
+        first.process.stdin.flush()
+        first.process.send_signal(signal.SIGCONT)
+        first.hear("out")
+        second.order("in")
+        first.end()
+        talk.check()
+        talk.sock.close()
+
+
+def test_a_guest_that_stays_after_all_goes_on_with_its_connections(
+    wire: Layout, memory: VmMemory
+) -> None:
+    with host(wire, "n1", memory) as first, host(wire, "n2", memory):
+        first.order("in")
+        talk = client(wire)
+        for word in (b"before\n", b"after one\n", b"after another\n"):
+            talk.say(word)
+            talk.check()
+            first.order("out")
+            first.order("in")
+        talk.sock.close()
+
+
+def test_who_had_a_connection_with_a_guest_that_is_lost_is_told_by_the_next(
+    wire: Layout, memory: VmMemory
+) -> None:
+    with host(wire, "n1", memory) as first, host(wire, "n2", memory) as second:
+        first.order("in")
+        talk = client(wire)
+        first.end()
+        Service(Workload("service"), memory.array, None).boot(2)  # type: ignore[arg-type]
+        second.order("in")
+        with pytest.raises((ConnectionError, AssertionError)):
+            for _ in range(2):
+                talk.say(b"are you there?\n")
+                talk.check()
+        talk.sock.close()
+        newcomer = client(wire)
+        newcomer.say(b"hello\n")
+        newcomer.check()
+        newcomer.sock.close()
+
+
+def test_who_left_while_the_vm_was_on_its_way_leaves_nothing_to_who_comes_next(
+    wire: Layout, memory: VmMemory
+) -> None:
+    memory.array[1, :3] = 5
+    ConnectionPages(memory.array).store(packed((), (0,), 1 << 16)[0])
+    with host(wire, "n1", memory) as first:
+        first.order("in")
+        newcomer = client(wire)
+        newcomer.say(b"hello\n")
+        newcomer.check()
+        newcomer.sock.close()
+
+
+def test_a_host_that_is_frozen_ceases_to_answer_by_itself(wire: Layout, memory: VmMemory) -> None:
+    with host(wire, "n1", memory) as first, host(wire, "n2", memory) as second:
+        first.order("in")
+        talk = client(wire)
+        first.process.send_signal(signal.SIGSTOP)
+        until_s = time.monotonic() + PATIENCE_S
+        while answers(wire):
+            assert time.monotonic() < until_s
+        second.order("in")
+        newcomer = client(wire)
+        newcomer.say(b"hello\n")
+        newcomer.check()
+        for one in (talk, newcomer):
+            one.sock.close()
+
+
+def answers(layout: Layout) -> bool:
+    """Whether any kernel lets a client in."""
+    with inside(layout.namespaces["clients"], socket.socket) as sock:
+        sock.settimeout(0.5)
+        try:
+            sock.connect((ADDRESS, PORT))
+        except OSError:
+            return False
+        return True

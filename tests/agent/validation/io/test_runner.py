@@ -1,0 +1,59 @@
+"""What a node tells of itself and of the ways to others, on the sockets of this machine."""
+
+import socket
+from dataclasses import replace
+
+import pytest
+
+from agent.validation.io import inventory
+from agent.validation.io.connectivity import Ways
+from protocol.messages.validations import Peer, Topic, WayTried
+from protocol.names import Endpoint, NodeName
+from tests.agent.membership.io.test_heartbeat_socket import CSV, HERE, LAN, THERE, two_ends
+
+SECRET = "HVLAB_TEST_PASSWORD"
+
+
+def way(ways: tuple[WayTried, ...], here: str, there: str) -> WayTried:
+    return next(one for one in ways if (one.network, one.there) == (here, there))
+
+
+async def test_every_pair_of_interfaces_is_tried_and_shut_doors_are_named() -> None:
+    async with two_ends() as (here, there):
+        with socket.socket() as door:
+            door.bind((THERE[LAN], 0))
+            door.listen()
+            endpoint = Endpoint(tuple(THERE.items()), there.beats.port, door.getsockname()[1])
+
+            ways = await Ways(HERE, here.beats).tried((Peer(NodeName("node2"), endpoint),))
+
+        assert len(ways) == 4
+        lan, csv = way(ways, LAN, LAN), way(ways, CSV, CSV)
+        assert (lan.heard, lan.shut) == (lan.sent, ())
+        assert 0 < lan.delay_s < 1
+        assert (csv.heard, len(csv.shut)) == (csv.sent, 1)
+        assert csv.shut[0].startswith(f"migrations at {THERE[CSV]} TCP port")
+        assert way(ways, LAN, CSV).heard, "on loopback every address is reached"
+
+
+async def test_who_does_not_answer_is_not_heard() -> None:
+    async with two_ends() as (here, there):
+        silent = Endpoint(((LAN, "127.88.2.9"),), there.beats.port, there.beats.port)
+
+        ways = await Ways({LAN: HERE[LAN]}, here.beats, 0.1).tried(
+            (Peer(NodeName("node9"), silent),)
+        )
+
+        assert replace(ways[0], shut=()) == WayTried(LAN, NodeName("node9"), LAN, 10, 0, 0.0)
+
+
+def test_a_machine_is_listed_without_its_secrets(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(SECRET, "open sesame")
+
+    listed = {one.topic: one.rows for one in inventory.listings({LAN: "127.88.2.1"})}
+
+    assert (SECRET,) in listed[Topic.ENVIRONMENT]
+    assert "sesame" not in repr(listed)
+    assert dict(listed[Topic.MACHINE])["architecture"]
+    assert any(name == "numpy" for name, _ in listed[Topic.SOFTWARE])
+    assert listed[Topic.INTERFACES][0][:3] == (LAN, "127.88.2.1/8", "lo")

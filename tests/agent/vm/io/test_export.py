@@ -1,0 +1,105 @@
+"""Real files out of a volume into a folder, and back into another volume."""
+
+import asyncio
+import json
+from collections.abc import Coroutine
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from agent.events import Event
+from agent.storage.csv.vhd import FOOTER_BYTES, parse
+from agent.vm.export_events import CopyFiles, FilesCopied
+from agent.vm.io.export import Transfers
+from agent.vm.io.files import Storage
+from agent.vm.saved_state import description, description_path, memory_path
+from protocol.names import Epoch, Fill, SavedState, VmDisk, VmName, VmSpec, VolumeName, Workload
+from tests.agent.storage.vdisk.io.volume_model import ModelVolume, SameLoop
+
+VM, HOME = VmName("sql01"), VolumeName("Volume1")
+DISK = VmDisk(HOME, "sql01/disk1.vhd", 6 << 20)
+SPEC = VmSpec(1 << 20, Workload("idle"), Fill.ZERO, 7, (DISK,), HOME, saved=SavedState(Epoch(3)))
+
+
+class Node:
+    """The edge of one node, with a volume of its own."""
+
+    def __init__(self, state: Path) -> None:
+        self.volume = ModelVolume()
+        self.ended: asyncio.Queue[FilesCopied] = asyncio.Queue()
+        self.jobs: list[asyncio.Task[None]] = []
+        self.copies = Transfers(Storage(state, self.volume, SameLoop()), self.feed, self.spawn)
+
+    def feed(self, event: Event) -> None:
+        if isinstance(event, FilesCopied):
+            self.ended.put_nowait(event)
+
+    def spawn(self, work: Coroutine[Any, Any, None]) -> None:
+        self.jobs.append(asyncio.create_task(work))
+
+    async def copied(self, folder: Path, *, inwards: bool, spec: VmSpec = SPEC) -> str:
+        """Why it failed; empty if all is there."""
+        self.copies.begin(CopyFiles(VM, 1, Epoch(3), spec, str(folder), inwards))
+        async with asyncio.timeout(10):
+            return (await self.ended.get()).reason
+
+
+def with_vm(state: Path) -> Node:
+    node = Node(state)
+    content = bytearray(DISK.size_bytes)
+    content[5 << 20 : (5 << 20) + 4] = b"data"
+    node.volume.disks |= {DISK.path: content, memory_path(VM): bytearray(b"m" * (1 << 20))}
+    node.volume.texts[description_path(VM)] = description(SPEC, Epoch(3), b"digest")
+    node.volume.texts["/sql01/sql01.json"] = json.dumps({"name": VM, "seed": 7})
+    return node
+
+
+async def test_a_vm_that_leaves_comes_back_with_every_byte(tmp_path: Path) -> None:
+    here, there = with_vm(tmp_path / "a"), Node(tmp_path / "b")
+
+    assert await here.copied(tmp_path, inwards=False) == ""
+
+    folder = tmp_path / VM
+    told = json.loads((folder / "sql01.json").read_text())
+    assert (told["disks"], told["saved"], told["seed"]) == ([DISK.size_bytes], 3, 7)
+    last = (folder / "disk1.vhd").read_bytes()[-FOOTER_BYTES:]
+    assert parse(last).size_bytes == DISK.size_bytes, "other programs open it, too"
+
+    assert await there.copied(folder, inwards=True) == ""
+    assert there.volume.disks == here.volume.disks
+    assert there.volume.texts.keys() == here.volume.texts.keys()
+    assert (here.volume.open_count, there.volume.open_count) == (0, 0)
+
+
+@pytest.mark.parametrize("trouble", ["there already", "broken", "cancelled"])
+async def test_an_export_that_fails_leaves_nothing_and_takes_nothing(
+    tmp_path: Path, trouble: str
+) -> None:
+    node = with_vm(tmp_path / "a")
+    folder = tmp_path / VM
+    match trouble:
+        case "there already":
+            folder.mkdir()
+            (folder / "mine").write_text("kept")
+        case "broken":
+            node.volume.broken = "The volume is broken."
+        case "cancelled":
+            node.volume.flows.clear()
+            asyncio.get_running_loop().call_soon(node.copies.stop_all)
+            asyncio.get_running_loop().call_soon(node.volume.flows.set)
+
+    assert trouble in await node.copied(tmp_path, inwards=False)
+
+    assert folder.exists() == (trouble == "there already")
+    assert node.volume.open_count == 0
+
+
+async def test_an_import_of_another_disk_is_refused(tmp_path: Path) -> None:
+    here, there = with_vm(tmp_path / "a"), Node(tmp_path / "b")
+    assert await here.copied(tmp_path, inwards=False) == ""
+    smaller = replace(SPEC, disks=(replace(DISK, size_bytes=1 << 20),))
+
+    assert "are due" in await there.copied(tmp_path / VM, inwards=True, spec=smaller)
+    assert "/sql01/sql01.json" not in there.volume.texts, "it was never made"

@@ -1,0 +1,141 @@
+"""An agent's core saves a VM, and lets one go on that was saved."""
+
+from dataclasses import replace
+
+import pytest
+
+from agent.actions import CreateVm, DestroyVm, SetHolds
+from agent.core import AgentCore
+from agent.events import DiskStuck, GuestPaused, GuestSettled, VmCreated, VmDestroyed
+from agent.vm.save_events import RemoveState, StateNotWritten, StateWritten, WriteState
+from protocol.messages import (
+    DropState,
+    SaveVm,
+    StartVm,
+    StopVm,
+    VmNotSaved,
+    VmRestored,
+    VmStarted,
+    VmStopped,
+)
+from protocol.names import Epoch, Hold, SavedState
+from tests.agent.ground import CLUSTER, SPEC, TERM, VM
+from tests.agent.leader import living, migrate, running, said, start, told
+
+E1, E2 = Epoch(1), Epoch(2)
+SAVED = replace(SPEC, saved=SavedState(E1))
+
+
+def head(core: AgentCore) -> tuple[object, ...]:
+    return CLUSTER, TERM, core.incarnation, VM
+
+
+def save(core: AgentCore, epoch: Epoch = E1) -> SaveVm:
+    return SaveVm(CLUSTER, TERM, core.incarnation, VM, epoch)
+
+
+def stopped(core: AgentCore, reason: str = "", saved: bool = False) -> VmStopped:
+    return VmStopped(CLUSTER, TERM, core.incarnation, VM, E1, reason, saved)
+
+
+def written(core: AgentCore) -> AgentCore:
+    """Up to where its pages are in the file."""
+    told(core, save(core))
+    core.handle(GuestPaused(VM, 7, 0.001), 0.0)
+    assert core.handle(StateWritten(VM), 0.0) == [DestroyVm(VM)]
+    return core
+
+
+def test_a_vm_is_written_once_its_guest_stands_and_ends_once_it_is_written() -> None:
+    core = running(living())
+
+    assert told(core, save(core)) == [SetHolds(VM, E1, Hold.OPERATOR)]
+    assert told(core, save(core)) == [], "it is told again with every ping"
+    assert core.handle(GuestPaused(VM, 7, 0.001, unanswered=1), 0.0) == []
+    assert core.handle(GuestSettled(VM), 0.0) == [WriteState(VM, E1)]
+    assert core.handle(StateWritten(VM), 0.0) == [DestroyVm(VM)]
+    assert said([*core.handle(VmDestroyed(VM), 0.0)]) == [stopped(core, saved=True)]
+
+
+def test_that_a_vm_was_saved_is_told_again_to_whoever_asks() -> None:
+    core = written(running(living()))
+    assert told(core, save(core)) == [], "its memory is being given back"
+    core.handle(VmDestroyed(VM), 0.0)
+
+    for order in (save(core), start(core), StopVm(CLUSTER, TERM, core.incarnation, VM, E1)):
+        assert said(told(core, order)) == [stopped(core, saved=True)]
+
+
+def test_a_vm_that_cannot_be_written_runs_on() -> None:
+    core = running(living())
+    told(core, save(core))
+    core.handle(GuestPaused(VM, 7, 0.001), 0.0)
+
+    out = [*core.handle(StateNotWritten(VM, "no room"), 0.0)]
+
+    assert SetHolds(VM, E1, Hold.NONE) in out
+    assert said(out) == [VmNotSaved(CLUSTER, TERM, core.incarnation, VM, E1, "no room")]
+    assert told(core, save(core)) == [SetHolds(VM, E1, Hold.OPERATOR)], "it can be tried again"
+
+
+def test_a_vm_that_is_turned_off_while_it_is_written_is_not_saved() -> None:
+    core = running(living())
+    told(core, save(core))
+    core.handle(GuestPaused(VM, 7, 0.001), 0.0)
+
+    assert told(core, StopVm(CLUSTER, TERM, core.incarnation, VM, E1)) == [DestroyVm(VM)]
+    assert core.handle(StateWritten(VM), 0.0) == [], "it came too late"
+    assert said([*core.handle(VmDestroyed(VM), 0.0)]) == [stopped(core)]
+
+
+def test_nothing_is_saved_that_moves_or_whose_disk_does_not_answer() -> None:
+    moving, stuck = running(living()), running(living())
+    told(moving, migrate(moving))
+    stuck.handle(DiskStuck(VM, "the volume is away"), 0.0)
+
+    for core, why in ((moving, "a migration"), (stuck, "its disk")):
+        (refused,) = said(told(core, save(core)))
+        assert isinstance(refused, VmNotSaved)
+        assert refused.reason.startswith(why)
+
+
+def test_a_vm_that_is_being_saved_does_not_begin_to_move() -> None:
+    core = running(living())
+    told(core, save(core))
+
+    (gave_up,) = said(told(core, migrate(core)))
+
+    assert "being saved" in str(gave_up)
+
+
+def restored() -> AgentCore:
+    core = living()
+    order = StartVm(CLUSTER, TERM, core.incarnation, VM, E2, SAVED)
+    assert told(core, order) == [CreateVm(VM, E2, SAVED, Hold.OPERATOR)]
+    back = VmRestored(CLUSTER, TERM, core.incarnation, VM, E2)
+    assert said([*core.handle(VmCreated(VM), 0.0)]) == [back]
+    assert said(told(core, order)) == [back], "it is told again"
+    return core
+
+
+def test_a_saved_guest_stands_until_its_file_is_used_up() -> None:
+    core = restored()
+
+    out = told(core, StartVm(CLUSTER, TERM, core.incarnation, VM, E2, SPEC))
+
+    assert out[:2] == [SetHolds(VM, E2, Hold.NONE), RemoveState(VM, SAVED)]
+    assert said(out) == [VmStarted(CLUSTER, TERM, core.incarnation, VM, E2)]
+
+
+def test_one_that_was_to_go_on_and_is_saved_again_before_it_did_keeps_its_file() -> None:
+    core = restored()
+
+    assert told(core, save(core, E2)) == [DestroyVm(VM)], "nothing is written over it"
+
+
+@pytest.mark.parametrize("is_here", [False, True])
+def test_a_state_is_dropped_only_where_nothing_runs(is_here: bool) -> None:
+    core = running(living()) if is_here else living()
+    order = DropState(CLUSTER, TERM, core.incarnation, VM, SAVED)
+
+    assert told(core, order) == ([] if is_here else [RemoveState(VM, SAVED)])

@@ -1,0 +1,86 @@
+"""`hvlab vm save`, `export` and `import`: what they ask, and how they tell of the end."""
+
+import json
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from cli.errors import DONE, FAILED, OFF
+from tests.cli.calling import call
+from tests.cli.fake_api import FakeApi, error
+
+VM: dict[str, Any] = {"name": "sql01", "node": "node1", "home": "Volume1", "reason": ""}
+OFF_AND_SAVED = {**VM, "state": "Offline", "wish": "off", "saved": True}
+TOLD = {
+    **{"name": "sql01", "memory_bytes": 1 << 20, "workload": "idle", "fill": "zero", "seed": 7},
+    **{"disks": [512], "switch": "", "compatible": False, "processor": None, "saved": 3},
+}
+
+
+def copying(**fields: Any) -> dict[str, Any]:
+    row = {"transfer": 2, "kind": "export", "folder": "/srv", "node": "node1", "outcome": None}
+    row |= {"reason": "", "copied_bytes": 1, "total_bytes": 4, "seconds": 1.5}
+    return {**OFF_AND_SAVED, "transfer": {**row, **fields}}
+
+
+def test_a_save_ends_once_the_vm_is_in_its_file(api: FakeApi) -> None:
+    api.say("POST /vms/sql01/save", (202, VM))
+    pending = {**VM, "state": "OfflinePending", "wish": "off", "saved": False}
+    api.say("GET /vms/sql01", (200, pending), (200, OFF_AND_SAVED))
+
+    said = call(api.url, "vm", "save", "sql01")
+
+    assert (said.code, said.out) == (DONE, "sql01 was saved: Offline on node1.\n")
+
+
+def test_a_vm_that_was_not_saved_runs_on_and_the_command_fails(api: FakeApi) -> None:
+    api.say("POST /vms/sql01/save", (202, VM))
+    api.say("GET /vms/sql01", (200, {**VM, "state": "Online", "wish": "on", "saved": False}))
+
+    said = call(api.url, "vm", "save", "sql01")
+
+    assert (said.code, "runs on" in said.err) == (FAILED, True)
+
+
+def test_an_export_tells_how_far_it_is_and_how_it_ended(api: FakeApi) -> None:
+    api.say("POST /vms/sql01/export", (202, {"vm": "sql01", "transfer": 2}))
+    api.say("GET /vms/sql01", (200, copying()), (200, copying(outcome="completed")))
+
+    said = call(api.url, "vm", "export", "sql01", "/srv")
+
+    assert (said.code, said.out) == (DONE, "sql01 was exported to /srv, in 1.5 s.\n")
+    assert "25 %" in said.err
+    assert api.bodies("POST /vms/sql01/export") == [{"folder": "/srv"}]
+
+
+def test_an_import_says_what_the_folder_says(api: FakeApi, tmp_path: Path) -> None:
+    folder = tmp_path / "sql01"
+    folder.mkdir()
+    (folder / "sql01.json").write_text(json.dumps(TOLD))
+    api.say("POST /imports", (202, {"vm": "sql01", "transfer": 1}))
+    api.say("GET /vms/sql01", (404, error("unknown-vm", "There is no VM 'sql01'.")))
+    api.say("GET /log", (200, [{"text": "sql01 was not imported: a disk is damaged."}]))
+
+    said = call(api.url, "vm", "import", str(folder), "--volume", "Volume2")
+
+    ((body),) = api.bodies("POST /imports")
+    assert (body["folder"], body["volume"], body["memory"]) == (str(folder), "Volume2", 1 << 20)
+    assert (body["saved"], body["disks"], "processor" in body) == (3, [512], False)
+    assert (said.code, "a disk is damaged" in said.out) == (FAILED, True)
+
+
+@pytest.mark.parametrize(
+    ("words", "says"),
+    [
+        (("export", "sql01", "backup"), "is no whole path"),
+        (("import", "/srv/../etc"), "is no whole path"),
+        (("import", "/nowhere/sql01"), "no folder of an exported VM"),
+    ],
+)
+def test_a_folder_that_cannot_be_meant_is_refused(
+    api: FakeApi, words: tuple[str, ...], says: str
+) -> None:
+    said = call(api.url, "vm", *words)
+
+    assert (said.code, says in said.err, api.asked) == (OFF, True, [])

@@ -1,0 +1,85 @@
+"""`hvlab validate`: what it asks, what people read, and how it ends."""
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from cli.errors import DONE, FAILED, OFF
+from tests.cli.calling import call
+from tests.cli.fake_api import FakeApi, error
+
+LINE = {"result": "Warning", "text": "Node node1 has one adapter only."}
+TEST = {
+    **{"name": "Validate IP Configuration", "category": "Network", "description": "Addresses."},
+    **{"result": "Warning", "begun_at": 10.0, "ended_at": 11.0, "lines": [LINE], "tables": []},
+}
+ROW: dict[str, Any] = {
+    **{"validation": 3, "report": "Test-Cluster on 2026.03.01 At 12.00.00", "state": "Completed"},
+    **{"doing": "", "nodes": ["node1", "node2"], "begun_at": 10.0, "ended_at": 12.5},
+    **{"result": "ClusterConditionallyApproved", "sentence": "Look at the warnings first."},
+    **{"categories": [{"category": "Network", "result": "Warning"}], "total": 1, "tested": 1},
+    "tests": [TEST],
+}
+RUNNING = {**ROW, "state": "Running", "doing": "Nodes try every way.", "tests": [], "result": None}
+PAGE = {"report": ROW["report"], "html": "<!doctype html>"}
+
+
+@pytest.fixture
+def validated(api: FakeApi) -> FakeApi:
+    """One that is over after a while."""
+    api.say("POST /validations", (202, {"validation": 3}))
+    api.say("GET /validations/3", (200, RUNNING), (200, RUNNING), (200, ROW))
+    api.say("GET /validations/3/report", (200, PAGE))
+    return api
+
+
+def test_it_tells_what_it_does_and_what_wants_a_look(validated: FakeApi, tmp_path: Path) -> None:
+    file = tmp_path / "report.html"
+
+    said = call(validated.url, "validate", "node1", "node2", "--report", str(file))
+
+    assert said.code == DONE
+    assert said.err.splitlines() == ["Nodes try every way."]
+    for words in (
+        "node1, node2, 1 tests in 2.5 s",
+        "Warning: Validate IP Configuration: Node node1 has one adapter only.",
+        "ClusterConditionallyApproved: Look at the warnings first.",
+    ):
+        assert words in said.out
+    assert file.read_text() == PAGE["html"]
+    assert validated.bodies("POST /validations") == [
+        {"nodes": ["node1", "node2"], "include": [], "ignore": []}
+    ]
+
+
+def test_what_is_not_approved_is_a_failure(validated: FakeApi) -> None:
+    bad = {**ROW, "result": "ClusterNotApproved"}
+    validated.say("GET /validations/3", (200, bad))
+
+    said = call(validated.url, "validate", "--include", "Network", "--ignore", "Storage", "--json")
+
+    assert (said.code, said.data, said.err) == (FAILED, bad, "")
+    assert validated.bodies("POST /validations") == [
+        {"nodes": [], "include": ["Network"], "ignore": ["Storage"]}
+    ]
+
+
+def test_tests_and_earlier_validations_are_listed_and_shown_again(validated: FakeApi) -> None:
+    validated.say("GET /validation-tests", (200, [TEST]))
+    validated.say("GET /validations", (200, [ROW]))
+    validated.say("GET /validations/3", (200, ROW))
+
+    assert "Validate IP Configuration" in call(validated.url, "validate", "--list").out
+    assert "Test-Cluster on 2026.03.01" in call(validated.url, "validate", "--kept").out
+    assert "one adapter only" in call(validated.url, "validate", "--show", "3").out
+    assert validated.bodies("POST /validations") == []
+
+
+def test_a_refusal_and_a_file_that_cannot_be_written_are_one_sentence(validated: FakeApi) -> None:
+    nowhere = call(validated.url, "validate", "--report", "/no/such/folder/x.html")
+    validated.say("POST /validations", (422, error("unknown-test", "There is no test 'x'.")))
+    unknown = call(validated.url, "validate", "--include", "x")
+
+    assert (nowhere.code, "/no/such/folder/x.html cannot be written" in nowhere.err) == (OFF, True)
+    assert (unknown.code, unknown.err) == (OFF, "hvlab: There is no test 'x'.\n")

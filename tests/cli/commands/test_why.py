@@ -1,0 +1,81 @@
+"""`hvlab why`: causes by their weight, with what the records say."""
+
+from typing import Any
+
+import pytest
+
+from cli.errors import DONE, FAILED
+from tests.cli.calling import call
+from tests.cli.fake_api import FakeApi, error
+
+
+def cause(share: float | None, sentence: str, *evidence: dict[str, Any]) -> dict[str, Any]:
+    seconds = None if share is None else share * 10
+    told = {"code": "c", "sentence": sentence, "seconds": seconds, "share": share}
+    return {**told, "evidence": list(evidence)}
+
+
+REMOVED = {"text": "Node node1 was removed.", "at": 1700000000.0, "event": 1135}
+WHY = {
+    "vm": "sql01",
+    "attempt": 7,
+    "sentence": "Migration 7 of sql01 from node1 to node2 failed; an operator asked for it.",
+    "answers": [
+        {
+            "about": "outcome",
+            "sentence": "It failed.",
+            "seconds": None,
+            "causes": [cause(None, "The target was lost.", REMOVED)],
+            "unrecorded": [],
+        },
+        {
+            "about": "total",
+            "sentence": "It took 10.0 s.",
+            "seconds": 10.0,
+            "causes": [
+                cause(0.9, "The guest went on writing."),
+                cause(0.09, "node2 made room."),
+                cause(0.006, "The two nodes connected."),
+                cause(0.004, "Both nodes cleaned up."),
+            ],
+            "unrecorded": ["What else used the wire nobody recorded."],
+        },
+    ],
+}
+
+
+@pytest.mark.parametrize(("name", "asked"), [("7", "/attempts/7/why"), ("sql01", "/vms/sql01/why")])
+def test_a_number_is_an_attempt_and_everything_else_a_vm(
+    api: FakeApi, name: str, asked: str
+) -> None:
+    api.say(f"GET {asked}", (200, WHY))
+
+    said = call(api.url, "why", name, "--json")
+
+    assert (said.code, said.data, said.err) == (DONE, WHY, "")
+
+
+def test_people_see_shares_times_and_evidence_and_small_causes_together(api: FakeApi) -> None:
+    api.say("GET /attempts/7/why", (200, WHY))
+
+    lines = call(api.url, "why", "7").out.splitlines()
+
+    assert lines[0] == WHY["sentence"]
+    assert lines[2:4] == ["It failed.", "  The target was lost."]
+    assert lines[4].endswith(":20.000 Node node1 was removed. (1135)")
+    assert lines[6:] == [
+        "It took 10.0 s.",
+        " 90 %     9.0 s  The guest went on writing.",
+        "  9 %    900 ms  node2 made room.",
+        "         100 ms  went by with what took less than 1 % each.",
+        "  What else used the wire nobody recorded.",
+    ]
+
+
+def test_what_is_not_there_is_one_sentence(api: FakeApi) -> None:
+    sentence = "There is no VM 'ghost': name one that exists."
+    api.say("GET /vms/ghost/why", (404, error("unknown-vm", sentence)))
+
+    said = call(api.url, "why", "ghost")
+
+    assert (said.code, said.err) == (FAILED, f"hvlab: {sentence}\n")

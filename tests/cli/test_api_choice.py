@@ -1,0 +1,127 @@
+"""Which API a command asks, and whether it asks again."""
+
+import os
+from base64 import b64decode
+from pathlib import Path
+
+import pytest
+
+from cli.errors import DONE, FAILED, INCONCLUSIVE, NO_API
+from tests.authority import vouched_for
+from tests.cli.calling import call
+from tests.cli.fake_api import FakeApi, error, serving
+from tests.cli.test_commands import VM
+
+
+def test_without_an_api_it_is_exit_code_3() -> None:
+    with serving(FakeApi()) as gone:
+        url = gone.url
+
+    said = call(url, "status")
+
+    assert said.code == NO_API
+    assert said.err == f"hvlab: no API answers at {url}: Connection refused\n"
+
+
+def test_of_several_coordinators_one_that_answers_is_asked(api: FakeApi) -> None:
+    with serving(FakeApi()) as gone:
+        pass
+    api.say("GET /vms", (200, [VM]))
+
+    said = call(f"{gone.url},{api.url}/api/v1/", "vm", "list", "--json", patience_s=5.0)
+
+    assert (said.code, said.data) == (DONE, [VM])
+
+
+def test_of_several_coordinators_the_one_that_leads_is_asked(api: FakeApi) -> None:
+    with serving(FakeApi()) as leader:
+        api.say("GET /status", (200, {"leader": "c2", "leader_api": f"{leader.url}/api/v1"}))
+        leader.say("GET /status", (200, {"leader": "c2", "leader_api": None}))
+        leader.say("GET /vms", (200, [VM]))
+
+        assert call(f"{api.url},{leader.url}", "vm", "list", "--json").data == [VM]
+
+
+def test_a_password_in_the_url_is_for_the_server_and_for_nobody_else() -> None:
+    with serving(FakeApi()) as api:
+        url = api.url.replace("//", "//op:s%C3%A9cret@")
+        api.say("GET /vms", (200, []))
+        assert call(url, "vm", "list", "--json").data == []
+        assert b64decode(api.credentials.removeprefix("Basic ")) == "op:s\u00e9cret".encode()
+        host = api.url
+
+    said = call(url, "vm", "list")
+
+    assert said.err == f"hvlab: no API answers at {host}: Connection refused\n"
+
+
+def test_another_server_is_not_taken_for_the_api(api: FakeApi) -> None:
+    api.say("GET /status", (404, "<html>"))
+
+    assert call(api.url, "status").code == NO_API
+
+
+def test_a_lost_answer_is_inconclusive_and_not_asked_again(api: FakeApi) -> None:
+    api.say("POST /vms", (0, None))
+
+    said = call(api.url, "vm", "create", "a", "--memory", "1MiB", patience_s=5.0)
+
+    assert said.code == INCONCLUSIVE
+    assert "may have been done" in said.err
+    assert len(api.asked) == 1
+
+
+def test_an_unknown_outcome_is_inconclusive(api: FakeApi) -> None:
+    api.say("POST /vms/sql01/stop", (504, error("unknown", "It may have been done: look.")))
+
+    assert call(api.url, "vm", "stop", "sql01").code == INCONCLUSIVE
+
+
+def test_what_was_certainly_not_done_is_asked_again(api: FakeApi) -> None:
+    api.say("POST /vms/sql01/start", (503, error("no-leader", "Wait.")), (202, {}))
+    api.say("GET /vms/sql01", (0, None), (200, VM))
+
+    said = call(api.url, "vm", "start", "sql01", patience_s=5.0)
+
+    assert (said.code, said.out) == (DONE, "sql01 was started: Online on node1.\n")
+
+
+def test_what_must_wait_for_the_members_to_settle_waits(api: FakeApi) -> None:
+    api.say("DELETE /nodes/node4", (409, error("view-pending", "Ask again.")), (200, {}))
+
+    said = call(api.url, "node", "evict", "node4", "--yes", patience_s=5.0)
+
+    assert (said.code, said.out) == (DONE, "node4 was evicted.\n")
+
+
+def test_what_a_follower_may_not_do_is_asked_of_the_leader(api: FakeApi) -> None:
+    with serving(FakeApi()) as leader:
+        api.say("POST /vms/sql01/start", (421, error("not-leader", "c2 leads, ask it.")))
+        api.say("GET /status", (200, {"leader_api": f"{leader.url}/api/v1"}))
+        api.say("GET /vms/sql01", (200, VM))
+        leader.say("POST /vms/sql01/start", (202, {}))
+
+        assert call(api.url, "vm", "start", "sql01").code == DONE
+        assert leader.asked == [("POST /vms/sql01/start", {})]
+
+
+def test_a_follower_that_knows_no_leader_is_believed(api: FakeApi) -> None:
+    api.say("POST /vms/sql01/start", (421, error("not-leader", "c2 leads, ask it.")))
+    api.say("GET /status", (200, {"leader_api": None}))
+
+    said = call(api.url, "vm", "start", "sql01")
+
+    assert (said.code, said.err) == (FAILED, "hvlab: c2 leads, ask it.\n")
+
+
+def test_an_api_behind_https_is_believed_if_an_authority_vouches_for_it(
+    api: FakeApi, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    both, secret = vouched_for(tmp_path)
+    api.say("GET /vms", (200, []))
+
+    with serving(api, secret):
+        monkeypatch.setenv("SSL_CERT_FILE", os.devnull)
+        assert call(api.url, "vm", "list", "--json").code == NO_API
+        monkeypatch.setenv("SSL_CERT_FILE", str(both))
+        assert call(api.url, "vm", "list", "--json").data == []

@@ -1,0 +1,97 @@
+"""`hvlab cluster list`, `create`, `remove`, and `--cluster` before any command."""
+
+from typing import Any
+
+from cli.errors import DONE, FAILED, OFF
+from tests.cli.calling import call
+from tests.cli.commands.test_nodes import node
+from tests.cli.fake_api import FakeApi, error
+
+FAILED_BEFORE = {"report": "first", "result": "ClusterNotApproved"}
+
+
+def cluster(name: str = "C2", validation: Any = None) -> dict[str, Any]:
+    members = [{"name": "node3", "state": "Up", "validation": validation}]
+    return {"name": name, "id": "x", "has_quorum": True, "nodes": members}
+
+
+def test_a_cluster_is_created_of_the_nodes_that_are_named(api: FakeApi) -> None:
+    api.say("POST /clusters", (201, {}))
+    api.say("GET /clusters/C2/cluster", (200, cluster()))
+
+    said = call(api.url, "cluster", "create", "C2", "node3")
+
+    assert (said.code, said.out) == (DONE, "The cluster C2 is formed of node3.\n")
+    assert "Never validated before they were taken in: node3" in said.err
+    assert api.bodies("POST /clusters") == [{"name": "C2", "nodes": ["node3"]}]
+
+
+def test_a_failed_validation_is_gone_against_by_force_alone(api: FakeApi) -> None:
+    api.say(
+        "POST /clusters", (409, error("validation-failed", "It has failed (force).")), (201, {})
+    )
+    api.say("GET /clusters/C2/cluster", (200, cluster(validation=FAILED_BEFORE)))
+
+    refused = call(api.url, "cluster", "create", "C2", "node3")
+    assert (refused.code, refused.err) == (FAILED, "hvlab: It has failed (force).\n")
+
+    said = call(api.url, "cluster", "create", "C2", "node3", "--force", "--json")
+    assert said.data["nodes"][0]["validation"] == FAILED_BEFORE
+    assert api.bodies("POST /clusters")[-1]["force"] is True
+
+
+def test_the_list_has_each_node_with_its_validation_and_who_is_free(api: FakeApi) -> None:
+    api.say("GET /clusters", (200, [cluster("C1", FAILED_BEFORE), cluster()]))
+    api.say("GET /status", (200, {"available": ["node9"]}))
+
+    said = call(api.url, "cluster", "list")
+
+    assert all(word in said.out for word in ("C1", "C2", "ClusterNotApproved: first", "node9"))
+
+
+def test_a_cluster_is_removed_for_whoever_confirms(api: FakeApi) -> None:
+    api.say("DELETE /clusters/C2/cluster", (200, {"cluster": "C2"}))
+    api.say("GET /clusters/C2/nodes", (200, [node(name="node3")]))
+    api.say("GET /status", (200, {"available": []}), (200, {"available": ["node3"]}))
+
+    assert call(api.url, "cluster", "remove", "C2").code == OFF
+    assert api.asked == []
+
+    said = call(api.url, "cluster", "remove", "C2", types="C2")
+    assert said.out == "The cluster C2 is gone; free are node3.\n"
+
+
+def test_what_keeps_a_cluster_is_let_go_first_but_never_its_groups(api: FakeApi) -> None:
+    disk = {"id": "6001", "role": "Available Storage", "clustered": True, "state": "Online"}
+    gone = {**disk, "clustered": False}
+    api.say(
+        "DELETE /cluster",
+        *((409, error(code, "Not yet.")) for code in ("witness-remains", "disks-remain")),
+        *((409, error("view-pending", "Not yet.")), (200, {"cluster": "C1"})),
+    )
+    api.say("GET /nodes", (200, []))
+    api.say("GET /status", (200, {"cluster": "C1", "available": []}))
+    api.say("GET /disks", (200, [{**disk, "volume": ""}]), (200, [{**gone, "volume": ""}]))
+    api.say("PUT /quorum", (200, {}))
+    api.say("DELETE /disks/6001", (409, error("disk-busy", "It moves.")))
+
+    # By the cluster's name it is the same, below its own path.
+    for question in [*api.answers]:
+        method, path = question.split(" ", 1)
+        api.answers[f"{method} /clusters/C1{path}"] = api.answers[question]
+    assert call(api.url, "cluster", "remove", "C1", "--yes").code == DONE
+
+    asked = [question for question, _ in api.asked if not question.startswith("GET")]
+    assert asked == [
+        *("DELETE /clusters/C1/cluster", "PUT /clusters/C1/quorum"),
+        *("DELETE /clusters/C1/cluster", "DELETE /clusters/C1/disks/6001"),
+        *("DELETE /clusters/C1/cluster", "DELETE /clusters/C1/cluster"),
+    ]
+
+
+def test_a_cluster_that_is_said_before_the_command_counts_for_it_alone(api: FakeApi) -> None:
+    api.say("GET /clusters/C2/nodes", (200, [node(name="node7")]))
+    api.say("GET /nodes", (200, [node()]))
+
+    assert call(api.url, "--cluster", "C2", "node", "list", "--json").data[0]["name"] == "node7"
+    assert call(api.url, "node", "list", "--json").data[0]["name"] == "node1"

@@ -1,0 +1,141 @@
+"""The menu, as a script types into it."""
+
+import io
+import os
+import signal
+import sys
+from typing import Any
+
+import pytest
+
+from cli.errors import DONE, FAILED, OFF
+from cli.sconfig import NOTHING, menu
+from tests.cli.calling import Said, call
+from tests.cli.fake_api import FakeApi, error
+
+WHERE = "/nodes/node1/installation"
+
+
+def installation(**fields: Any) -> dict[str, Any]:
+    ways = {"MMC": True, "PowerShell": False, "Server Manager": False}
+    row = {"node": "node1", "member": False, "edition": "Hyper-V Server"}
+    row |= {"failover_clustering": False, "remote_management": ways}
+    row |= {"addresses": {"lan": "10.0.1.1"}, "services": {"heartbeats": "UDP 3343"}}
+    return {**row, **fields}
+
+
+def typed(
+    api: FakeApi, monkeypatch: pytest.MonkeyPatch, answers: str, *words: str, **fields: Any
+) -> Said:
+    """`printf ANSWERS | hvlab sconfig node1`, of a node that is set up with these `fields`."""
+    api.say(f"GET {WHERE}", (200, installation(**fields)))
+    monkeypatch.setattr(sys, "stdin", io.StringIO(answers))
+    return call(api.url, "sconfig", "node1", *words)
+
+
+def test_the_feature_is_installed_after_its_question(
+    api: FakeApi, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    api.say(f"PATCH {WHERE}", (200, installation(failover_clustering=True)))
+
+    said = typed(api, monkeypatch, "11\ny\n15\n")
+
+    assert said.code == DONE
+    assert api.bodies(f"PATCH {WHERE}") == [{"failover_clustering": True}]
+    assert "is not installed. Install it? (Y)es or (N)o: y\n" in said.out
+    assert "The Failover Clustering feature is installed on node1.\n" in said.out
+    assert said.out.count("11) Failover Clustering Feature") == 2
+
+
+def test_who_says_no_changes_nothing(api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> None:
+    said = typed(api, monkeypatch, "11\nn\n4\n2\n\n5\n12\n")
+
+    assert said.code == DONE
+    assert [question for question, _ in api.asked if not question.startswith("GET")] == []
+
+
+def test_a_way_of_management_is_turned_on_in_the_menu_below(
+    api: FakeApi, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    on = {"MMC": True, "PowerShell": True, "Server Manager": False}
+    api.say(f"PATCH {WHERE}", (200, installation(remote_management=on)))
+
+    said = typed(api, monkeypatch, "4\n2\ny\n4\n5\n15\n")
+
+    assert api.bodies(f"PATCH {WHERE}") == [{"remote_management": {"PowerShell": True}}]
+    assert "PowerShell is on now.\n" in said.out
+    assert "heartbeats      UDP 3343" in said.out
+
+
+def test_a_refusal_is_told_and_is_the_exit_code(
+    api: FakeApi, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    api.say(f"PATCH {WHERE}", (409, error("node-in-cluster", "Evict it first.")))
+
+    said = typed(api, monkeypatch, "11\ny\n15\n", failover_clustering=True)
+
+    assert (said.code, "Evict it first.\n" in said.out) == (FAILED, True)
+    assert api.bodies(f"PATCH {WHERE}") == [{"failover_clustering": False}]
+
+
+def test_every_entry_does_something_or_says_why_not(
+    api: FakeApi, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    further = {4: "5\n", 11: "n\n"}
+    numbers = [*range(1, 12), 13, 14, 12]
+
+    said = typed(api, monkeypatch, "".join(f"{one}\n{further.get(one, '')}" for one in numbers))
+
+    first, *answers = said.out.split("Enter number to select an option: ")
+    of_main_menu = [one for one in answers if not one.startswith("5\n=")]
+    assert said.code == DONE
+    assert len(of_main_menu) == len(numbers)
+    for number, answer in zip(numbers, of_main_menu, strict=True):
+        what = answer.removeprefix(f"{number}\n").partition("=====")[0].strip()
+        assert f"{number:>2}) " in first
+        assert what == NOTHING.get(number, what).format(node="node1")
+        assert bool(what) is (number != 12)
+
+
+def test_what_is_no_entry_is_told(api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> None:
+    wrong = ("16", "0", "x", "-1", "²", "007", "9" * 5000)
+
+    said = typed(api, monkeypatch, "\n".join(wrong))
+
+    assert said.out.count("is no entry: choose 1 to 15.") == len(wrong)
+    assert said.code == OFF
+
+
+def test_data_comes_without_a_menu(api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert typed(api, monkeypatch, "11\ny\n", "--json").data == installation()
+
+
+def test_a_node_that_is_not_there_is_an_error(
+    api: FakeApi, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    api.say("GET /nodes/node9/installation", (404, error("unknown-node", "No such node.")))
+
+    said = call(api.url, "sconfig", "node9")
+
+    assert (said.code, said.err) == (FAILED, "hvlab: No such node.\n")
+
+
+def test_ctrl_c_ends_it_while_it_waits_for_an_answer(
+    api: FakeApi, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    class Pressed(io.StringIO):
+        def readline(self, size: int | None = -1) -> str:
+            os.kill(os.getpid(), signal.SIGINT)
+            return "11\n"
+
+    api.say(f"GET {WHERE}", (200, installation()))
+    monkeypatch.setattr(sys, "stdin", Pressed())
+
+    assert call(api.url, "sconfig", "node1").code == DONE
+    assert [question for question, _ in api.asked] == [f"GET {WHERE}"]
+
+
+def test_server_core_has_another_title() -> None:
+    assert "Server Configuration (Enterprise Core 2008 R2)" in menu(
+        installation(edition="Enterprise Core")
+    )

@@ -1,0 +1,79 @@
+"""How nodes are set up, over HTTP: shown and changed before there is a cluster, and in one."""
+
+from typing import Any
+
+from pydantic import TypeAdapter
+
+from coordinator.io.api.handlers.installations import Installation
+from protocol import installation
+from tests.coordinator.io.scripted import Bench, ScriptedAgent, coordinator
+
+BARE = installation.Installation(clustering=False, managed_by=())
+WHERE = "/nodes/node1/installation"
+
+
+async def led(bench: Bench, *agents: ScriptedAgent) -> None:
+    """These are connected, and the coordinator decides; it has no cluster."""
+    await bench.join(*agents)
+    await bench.until("/status", leader="here")
+
+
+async def test_a_bare_node_is_set_up_and_then_taken() -> None:
+    async with coordinator() as bench:
+        agent = ScriptedAgent("node1", installation=BARE)
+        await led(bench, agent)
+
+        refused = await bench.post("/cluster", name="lab", nodes=["node1"])
+        status, row = await bench.call("PATCH", WHERE, json={"failover_clustering": True})
+        taken, _ = await bench.post("/cluster", name="lab", nodes=["node1"])
+
+        assert (refused[0], refused[1]["error"]["code"]) == (409, "feature-missing")
+        assert (status, row["failover_clustering"], row["member"]) == (200, True, False)
+        TypeAdapter(Installation).validate_python(row)
+        assert taken == 201
+        assert await bench.get("/installations") == [{**row, "member": True}]
+        assert agent.installation == installation.Installation(managed_by=())
+
+
+async def test_ways_are_turned_on_one_by_one() -> None:
+    async with coordinator() as bench:
+        await led(bench, ScriptedAgent("node1", installation=BARE))
+
+        await bench.call("PATCH", WHERE, json={"remote_management": {"MMC": True}})
+        body = {"remote_management": {"PowerShell": True, "MMC": False}}
+        _, row = await bench.call("PATCH", WHERE, json=body)
+
+        assert row["remote_management"] == {
+            **{"MMC": False, "PowerShell": True, "Server Manager": False}
+        }
+        assert not (await bench.get(WHERE))["failover_clustering"]
+
+
+WRONG: tuple[tuple[Any, str], ...] = (
+    ({"failover_clustering": "yes"}, "'failover_clustering' is wrong"),
+    ({"remote_management": {"Telnet": True}}, "'remote_management' is wrong"),
+    ({"remote_management": {"MMC": 1}}, "'remote_management' is wrong"),
+    ({"edition": "Enterprise"}, "There is no field 'edition' here"),
+)
+
+
+async def test_what_is_off_changes_nothing() -> None:
+    async with coordinator() as bench:
+        await led(bench, ScriptedAgent("node1"))
+        before = await bench.get(WHERE)
+
+        for body, wrong in WRONG:
+            status, said = await bench.call("PATCH", WHERE, json=body)
+            assert (status, wrong in said["error"]["message"]) == (422, True), said
+
+        assert await bench.get(WHERE) == before
+
+
+async def test_a_node_that_is_not_connected_is_unknown() -> None:
+    async with coordinator() as bench:
+        await led(bench, ScriptedAgent("node1"))
+
+        status, said = await bench.call("GET", "/nodes/node9/installation")
+        changed, _ = await bench.call("PATCH", "/nodes/node9/installation", json={})
+
+        assert (status, said["error"]["code"], changed) == (404, "unknown-node", 409)

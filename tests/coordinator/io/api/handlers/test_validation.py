@@ -1,0 +1,77 @@
+"""Validation over HTTP, with a real core behind it and a node that answers at once."""
+
+from typing import Any
+
+from coordinator.io.api.schemas import validation as models
+from coordinator.validation.report import page
+from protocol.messages import FromAgent, Measure
+from protocol.names import NodeName
+from tests.coordinator.io.api.handlers.test_cluster import check_shape
+from tests.coordinator.io.scripted import Bench, ScriptedAgent, coordinator
+from tests.coordinator.validation.answering import Disks, measured
+
+
+def told(message: Any) -> list[FromAgent]:
+    return [measured(message, NodeName("node1"), DISKS)] if isinstance(message, Measure) else []
+
+
+DISKS = Disks()
+
+
+async def validated(bench: Bench, body: dict[str, Any]) -> dict[str, Any]:
+    """The validation, once it has come to its end."""
+    await bench.form(ScriptedAgent("node1", storage=told))
+    status, begun = await bench.call("POST", "/validations", json=body)
+    assert status == 202, begun
+    where = f"/validations/{begun['validation']}"
+    await bench.until(where, state="Completed")
+    _, row = await bench.call("GET", where)
+    return dict(row)
+
+
+async def test_a_validation_has_the_shape_that_is_documented() -> None:
+    async with coordinator() as bench:
+        row = await validated(bench, {"report": "before <we> start"})
+
+        check_shape(models.Validation, row)
+        _, listed = await bench.call("GET", "/validations")
+        check_shape(models.ValidationShort, listed[0])
+        _, report = await bench.call("GET", "/validations/1/report")
+        check_shape(models.Report, report)
+        assert report["report"] == "before <we> start"
+        assert "<title>before &lt;we&gt; start</title>" in report["html"]
+        assert all(test["name"] in report["html"] for test in row["tests"])
+
+
+async def test_what_does_not_exist_or_does_not_run_is_one_sentence() -> None:
+    async with coordinator() as bench:
+        await validated(bench, {"include": ["Inventory"]})
+
+        for method, path, body, status, wrong in (
+            ("GET", "/validations/9", None, 404, "no validation '9'"),
+            ("GET", "/validations/x/report", None, 404, "no validation 'x'"),
+            ("POST", "/validations/1/cancel", None, 409, "no validation 1 that runs"),
+            ("POST", "/validations", {"include": ["Netwrok"]}, 422, "did you mean 'Network'?"),
+            ("POST", "/validations", {"nodes": "node1"}, 422, "'nodes' is wrong"),
+        ):
+            got, said = await bench.call(method, path, json=body)
+            assert (got, wrong in said["error"]["message"]) == (status, True), said
+
+
+def test_a_page_escapes_what_nodes_have_told() -> None:
+    line = {"result": "Warning", "text": "<script>alert(1)</script>"}
+    table = {"title": "T", "columns": ["<i>"], "rows": [["</table>"]]}
+    test = {
+        **{"name": "N", "category": "Network", "description": "D", "result": "Warning"},
+        **{"begun_at": 1.0, "ended_at": 2.0, "lines": [line], "tables": [table]},
+    }
+    row = {
+        **{"report": "R", "nodes": ["<b>"], "begun_at": 1.0, "ended_at": 2.0, "tests": [test]},
+        **{"result": "ClusterApproved", "sentence": "S"},
+        "categories": [{"category": "Network", "result": "Warning"}],
+    }
+
+    html = page(row)
+
+    assert "1970-01-01 00:00:01 UTC" in html
+    assert not any(tag in html for tag in ("<script>", "<b>", "<i>", "</table></td>"))

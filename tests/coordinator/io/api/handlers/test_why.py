@@ -1,0 +1,34 @@
+"""Why, over HTTP, with a real core and its event log behind it."""
+
+import pytest
+
+from coordinator.io.api.schemas.why import Why
+from tests.coordinator.io.api.test_server import bench_of_two, check_shape
+from tests.coordinator.io.scripted import coordinator
+
+
+async def test_attempts_and_vms_are_explained_in_the_shape_that_is_documented() -> None:
+    async with coordinator() as bench:
+        await bench_of_two(bench)
+        _, asked = await bench.post("/vms/sql01/migrate", to="node2", verify="full")
+        path = f"/attempts/{asked['attempt']}"
+        await bench.until(path, live=None)
+
+        attempt, vm = await bench.get(f"{path}/why"), await bench.get("/vms/sql01/why")
+
+    check_shape(Why, attempt)
+    check_shape(Why, vm)
+    assert [answer["about"] for answer in attempt["answers"]] == ["total", "blackout"]
+    assert (vm["vm"], vm["attempt"]) == ("sql01", asked["attempt"])
+    (place,) = vm["answers"]
+    assert place["causes"][0]["evidence"][0]["event"] == 20418
+
+
+@pytest.mark.parametrize("path", ["/vms/ghost", "/attempts/9", "/attempts/sql01"])
+async def test_what_is_not_there_is_one_sentence(path: str) -> None:
+    async with coordinator() as bench:
+        await bench_of_two(bench)
+
+        status, said = await bench.call("GET", f"{path}/why")
+
+    assert (status, "name one that exists." in said["error"]["message"]) == (404, True)

@@ -1,0 +1,146 @@
+"""What Prometheus is told is what the picture shows, under names that stay."""
+
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+from prometheus_client.metrics_core import Metric
+
+from coordinator.io.api.metrics import families
+from coordinator.leadership.leading import Phase
+from coordinator.migration.machine import Travelling
+from coordinator.migration.orchestrator import Conducted
+from coordinator.status.snapshot import Picture, picture_of
+from protocol.messages import RoundRecord
+from protocol.names import PAGE_BYTES, Decision, Outcome
+from tests.coordinator.io.scripted import ScriptedAgent, coordinator
+from tests.coordinator.stage import WEB, Stage
+
+API = Path(__file__).parents[4] / "docs/reference/api.md"
+ROUND = RoundRecord(0, 100, 1, 400_000, 0.1, 7)
+
+
+def picture(stage: Stage, phase: Phase = Phase.LEADING) -> Picture:
+    return picture_of(stage.scene, phase, {})
+
+
+def told(picture: Picture, **events: int) -> dict[str, Metric]:
+    return {family.name: family for family in families(picture, events)}
+
+
+def value(family: Metric, suffix: str = "", **labels: str) -> float:
+    """Of the one sample that has these labels."""
+    (found,) = (
+        sample.value
+        for sample in family.samples
+        if sample.name == family.name + suffix and labels.items() <= sample.labels.items()
+    )
+    return float(found)
+
+
+def ended(stage: Stage, outcome: Outcome, **fields: Any) -> None:
+    stage.attempt(
+        decision=Decision.COMMITTED if outcome is Outcome.COMPLETED else Decision.ABORTED,
+        outcome=outcome,
+        ended_at=101.5,
+        rounds=(ROUND,),
+        **fields,
+    )
+
+
+def test_nodes_votes_and_vms_are_those_of_the_picture() -> None:
+    stage = Stage()
+    stage.vm()
+    stage.vm(WEB, owner="c", on=False, live=False)
+    stage.die("b")
+
+    metrics = told(picture(stage))
+
+    assert value(metrics["hvlab_nodes"], state="Up") == 2
+    assert value(metrics["hvlab_nodes"], state="Down") == 1
+    assert value(metrics["hvlab_votes"]) == 3
+    assert value(metrics["hvlab_votes_needed"]) == 2
+    assert value(metrics["hvlab_quorum"]) == 1
+    assert value(metrics["hvlab_vms"], node="a", state="Online") == 1
+    assert value(metrics["hvlab_vms"], node="c", state="Offline") == 1
+
+
+def test_a_migration_is_counted_by_its_outcome_and_measured_if_it_completed() -> None:
+    stage = Stage()
+    stage.vm()
+    ended(stage, Outcome.COMPLETED, parts=(("pause", 0.001), ("commit", 0.004)))
+    total_s = picture(stage).attempts[0]["total_s"]
+
+    metrics = told(picture(stage))
+
+    assert value(metrics["hvlab_migrations"], "_total", outcome="completed") == 1
+    assert value(metrics["hvlab_migrations"], "_total", outcome="failed") == 0
+    assert value(metrics["hvlab_migration_seconds"], "_sum") == total_s
+    blackout = metrics["hvlab_migration_blackout_seconds"]
+    assert value(blackout, "_bucket", le="0.005") == 1, "a bound belongs to its bucket"
+    assert value(blackout, "_bucket", le="+Inf") == value(blackout, "_count") == 1
+    assert value(metrics["hvlab_migration_wire_bytes"], "_total") == ROUND.wire_bytes
+
+
+def test_one_that_failed_is_counted_and_not_measured() -> None:
+    stage = Stage()
+    stage.vm()
+    ended(stage, Outcome.FAILED)
+
+    metrics = told(picture(stage))
+
+    assert value(metrics["hvlab_migrations"], "_total", outcome="failed") == 1
+    assert value(metrics["hvlab_migration_seconds"], "_count") == 0
+
+
+def test_a_migration_under_way_tells_what_it_has_sent_and_how_fast() -> None:
+    stage = Stage()
+    stage.vm()
+    row = stage.attempt()
+    under_way = {row.id: Conducted(Travelling(), 98.0, pages_sent=1000)}
+
+    metrics = told(picture_of(stage.scene, Phase.LEADING, under_way))
+
+    assert value(metrics["hvlab_migration_sent_bytes"], vm="sql01") == 1000 * PAGE_BYTES
+    assert value(metrics["hvlab_migration_sent_bytes_per_second"]) == 500 * PAGE_BYTES
+
+
+def test_one_that_follows_leaves_all_that_could_be_counted_twice_to_the_leader() -> None:
+    seen = picture(Stage(), Phase.DEPOSED)
+    seen = replace(seen, status={**seen.status, "followers": ["c2"]})
+
+    assert sorted(told(seen)) == ["hvlab_coordinator_leads", "hvlab_term"]
+
+
+def test_events_are_counted_by_level() -> None:
+    events = told(picture(Stage()), info=7, critical=1)["hvlab_events"]
+
+    assert value(events, "_total", level="info") == 7
+    assert value(events, "_total", level="error") == 0
+
+
+@pytest.mark.parametrize(
+    "family", [*families(picture(Stage()), {})], ids=lambda family: family.name
+)
+def test_every_metric_is_documented(family: Metric) -> None:
+    name = f"{family.name}_total" if family.type == "counter" else family.name
+
+    assert family.documentation.endswith(".")
+    assert f"`{name}`" in API.read_text()
+
+
+async def test_prometheus_reads_what_has_happened_since_it_first_asked() -> None:
+    async with coordinator() as bench:
+        url = f"{bench.url.removesuffix('/api/v1')}/metrics"
+        async with bench.http.get(url) as first:
+            assert first.content_type == "text/plain"
+            assert 'hvlab_events_total{level="info"} 0.0' in await first.text()
+        await bench.form(ScriptedAgent("node1"))
+
+        async with bench.http.get(url) as answer:
+            text = await answer.text()
+
+        events = [event["level"] for event in await bench.get("/log")]
+    assert 'hvlab_nodes{state="Up"} 1.0' in text
+    assert f'hvlab_events_total{{level="info"}} {events.count("info") - 1}.0' in text

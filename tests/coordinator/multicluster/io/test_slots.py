@@ -1,0 +1,243 @@
+"""Several clusters with one coordinator, on real sockets: whose a node is, and where it goes."""
+
+import asyncio
+import contextlib
+from collections.abc import AsyncIterator
+from dataclasses import dataclass, field
+from typing import Any
+
+import aiohttp
+
+from coordinator.config import CoordinatorConfig, Network
+from coordinator.core import CoordinatorCore
+from coordinator.io.api.server import application
+from coordinator.io.driver import boottime
+from coordinator.io.program import serve_http
+from coordinator.multicluster.io.slot import LoneSeat
+from coordinator.multicluster.io.slots import Rooms
+from lab import cluster
+from lab.simulation.store import InstantStore, MemoryStore
+from protocol.io.link import serve_links
+from protocol.messages import Evicted, FromAgent
+from protocol.names import Term, Timing, ViewNumber
+from tests.coordinator.io.scripted import MANAGEMENT, Operator, ScriptedAgent
+
+SOON = {"delay_s": 0.05, "threshold": 20}
+Stores = dict[int, MemoryStore]
+
+
+class Returning(ScriptedAgent):
+    """It connects again whenever its link has ended, and forgets a cluster that lets it go."""
+
+    away = False
+
+    async def live(self, host: str, port: int) -> None:
+        while True:
+            if not self.away:
+                await super().live(host, port)
+            await asyncio.sleep(0)
+
+    def _answers(self, message: Any) -> list[FromAgent]:
+        if isinstance(message, Evicted):
+            self.cluster, self.term, self.view = None, Term(0), ViewNumber(0)
+        return super()._answers(message)
+
+
+@dataclass
+class House(Operator):
+    """Somebody at the API of all clusters, and the nodes of all of them."""
+
+    nodes: dict[str, Returning] = field(default_factory=dict)
+    lives: list[asyncio.Task[None]] = field(default_factory=list)
+
+    async def start(self, *names: str, cluster: Any = None) -> None:
+        for name in names:
+            self.nodes[name] = Returning(name, cluster=cluster)
+            self.lives.append(self.group.create_task(self.nodes[name].live(*self.control)))
+        if cluster is None:
+            await self.free(*names)
+
+    async def free(self, *names: str) -> None:
+        """Wait until these nodes, and no others, belong to no cluster."""
+
+        async def look() -> bool | None:
+            status = await self.get("/status")
+            return (bool(status["leader"]) and status["available"] == sorted(names)) or None
+
+        await cluster.until(f"{names} were not free", look)
+
+    async def form(self, name: str, *nodes: str) -> tuple[int, Any]:
+        return await self.post("/clusters", name=name, nodes=nodes, **SOON)
+
+    async def done(self, method: str, path: str) -> None:
+        """Ask until it is not refused: for a moment after one change of votes there is no other."""
+
+        async def look() -> bool | None:
+            return (await self.call(method, path))[0] == 200 or None
+
+        await cluster.until(f"{method} {path} was not done", look)
+
+    async def members(self) -> dict[str, list[str]]:
+        rows = await self.get("/clusters")
+        return {row["name"]: [node["name"] for node in row["nodes"]] for row in rows}
+
+
+@contextlib.asynccontextmanager
+async def house(stores: Stores) -> AsyncIterator[House]:
+    """A coordinator on these stores, by the numbers of their rooms. It may add more."""
+
+    async def furnish(number: int) -> tuple[InstantStore, LoneSeat]:
+        store = InstantStore(stores.setdefault(number, MemoryStore()))
+        config = CoordinatorConfig(
+            lab="lab",
+            leader=f"here/{number}",
+            networks=(Network(MANAGEMENT, "127.0.0.0/8", 3, 1000),),
+            secret=b"%d" % number,
+        )
+        return store, LoneSeat(CoordinatorCore(config, boottime()), store, config.leader)
+
+    rooms = Rooms(furnish, Timing())
+    for number in sorted(stores) or [1]:
+        await rooms.open(number)
+    app = application(rooms.first.routes.values(), rooms.first.feed, (), rooms.of)
+    close, api = await serve_http(app, "127.0.0.1", 0)
+    try:
+        async with (
+            await serve_links("127.0.0.1", 0, rooms.serve) as server,
+            aiohttp.ClientSession() as http,
+            asyncio.TaskGroup() as group,
+        ):
+            leading = group.create_task(rooms.run(api))
+            found = House(f"{api}/api/v1", (server.host, server.port), http, group)
+            yield found
+            for life in found.lives:
+                life.cancel()
+            rooms.stop()
+            await leading
+            await server.close()
+    finally:
+        await close()
+        await rooms.close()
+
+
+async def test_a_second_cluster_is_formed_and_has_an_api_of_its_own() -> None:
+    async with house({}) as lab:
+        await lab.start("node1", "node2", "node3")
+        assert (await lab.form("C1", "node1"))[0] == 201
+        await lab.free("node2", "node3")
+
+        status, said = await lab.form("C2", "node2")
+
+        assert (status, said["cluster"], said["leader"]) == (201, "C2", "here/2")
+        assert await lab.members() == {"C1": ["node1"], "C2": ["node2"]}
+        assert (await lab.get("/status"))["cluster"] == "C1", "the first is as it was"
+        assert (await lab.get("/clusters/c2/status"))["available"] == ["node3"]
+        assert (await lab.post("/clusters/C2/vms", name="sql01", memory="1MiB"))[0] == 201
+        assert await lab.get("/vms") == []
+        assert (await lab.call("GET", "/clusters/C3/vms"))[1]["error"]["code"] == "unknown-cluster"
+
+
+async def test_a_node_goes_from_one_cluster_to_another_once_it_was_let_go() -> None:
+    async with house({}) as lab:
+        await lab.start("node1", "node2", "node3", "node4")
+        await lab.form("C1", "node1")
+        await lab.form("C2", "node2", "node3", "node4")
+
+        status, said = await lab.post("/nodes", node="node4")
+        assert (status, said["error"]["code"]) == (409, "node-taken")
+        assert "the cluster C2" in said["error"]["message"]
+        again = await lab.form("c1", "node4")
+        assert (again[0], again[1]["error"]["code"]) == (409, "cluster-exists")
+
+        await lab.done("DELETE", "/clusters/C2/nodes/node4")
+        await lab.free("node4")
+        assert (await lab.post("/nodes", node="node4"))[0] == 201
+        assert await lab.members() == {"C1": ["node1", "node4"], "C2": ["node2", "node3"]}
+
+
+async def test_after_a_restart_each_node_finds_its_own_cluster_and_who_was_away_is_told() -> None:
+    stores: Stores = {}
+    async with house(stores) as lab:
+        await lab.start("node1", "node2", "node3")
+        await lab.form("C1", "node1")
+        await lab.form("C2", "node2")
+        await lab.form("C3", "node3")
+        ids = {name: node.cluster for name, node in lab.nodes.items()}
+        assert len(set(ids.values())) == 3
+        assert (await lab.call("DELETE", "/clusters/C2/cluster"))[1] == {"cluster": "C2"}
+
+    async with house(stores) as lab:
+        for name, known in ids.items():
+            await lab.start(name, cluster=known)
+
+        await lab.free("node2")
+        await lab.until("/nodes/node1", state="Up")
+        await lab.until("/clusters/C3/nodes/node3", state="Up")
+        assert await lab.members() == {"C1": ["node1"], "C3": ["node3"]}
+        assert (await lab.form("C4", "node2"))[1]["leader"] == "here/2", "its room was vacant"
+
+
+async def test_two_clusters_that_reach_for_one_node_do_not_both_have_it() -> None:
+    async with house({}) as lab:
+        await lab.start("node1", "node2", "node3")
+        await lab.form("C1", "node1")
+        await lab.form("C2", "node2")
+
+        answers = await asyncio.gather(
+            lab.post("/nodes", node="node3"),
+            lab.post("/clusters/C2/nodes", node="node3"),
+            lab.form("C3", "node3"),
+        )
+
+        codes = [said["error"]["code"] for status, said in answers if status != 201]
+        assert codes == ["node-taken"] * 2, answers
+        assert sum("node3" in nodes for nodes in (await lab.members()).values()) == 1
+
+
+async def test_who_hangs_up_while_a_cluster_is_formed_leaves_no_node_between_two() -> None:
+    async with house({}) as lab:
+        await lab.start("node1", "node2")
+        await lab.form("C1", "node1")
+        for wait_s in (0.0, 0.005, 0.05):
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(wait_s):
+                    await lab.form("C2", "node2")
+
+        status, said = await lab.post("/nodes", node="node2")
+
+        found = await lab.members()
+        assert sum("node2" in nodes for nodes in found.values()) == 1, found
+        assert status == 201 or said["error"]["code"] == "node-taken"
+
+
+async def test_nodes_that_never_heard_that_they_are_a_cluster_find_it_after_a_crash() -> None:
+    stores: Stores = {}
+    async with house(stores) as lab:
+        await lab.start("node1", "node2")
+        await lab.form("C1", "node1")
+        await lab.form("C2", "node2")
+
+    async with house(stores) as lab:
+        for name in ("node1", "node2"):
+            lab.nodes[name] = Returning(name)
+            lab.lives.append(lab.group.create_task(lab.nodes[name].live(*lab.control)))
+
+        await lab.until("/nodes/node1", state="Up")
+        found = await lab.until("/clusters/C2/nodes/node2", state="Up")
+        assert found["incarnation"] == lab.nodes["node2"].incarnation
+
+
+async def test_how_a_node_is_set_up_is_told_and_changed_from_every_cluster() -> None:
+    async with house({}) as lab:
+        await lab.start("node1", "node2", "node3")
+        await lab.form("C1", "node1")
+        await lab.form("C2", "node2")
+
+        rows = await lab.get("/installations")
+
+        assert [(row["node"], row["member"]) for row in rows] == [
+            *(("node1", True), ("node2", True), ("node3", False)),
+        ]
+        where = "/nodes/node2/installation"
+        status, said = await lab.call("PATCH", where, json={"failover_clustering": False})
+        assert (status, said["error"]["code"]) == (409, "node-in-cluster")

@@ -1,0 +1,123 @@
+"""What one cluster has no other of the same coordinator takes."""
+
+from dataclasses import replace
+
+import pytest
+
+from coordinator.events import RequestId
+from coordinator.membership.forming import Join
+from coordinator.membership.properties import Configure
+from coordinator.multicluster.neighbours import Neighbours, neighbours, nodes_wanted, reaches_out
+from coordinator.requests import (
+    AddClusterDisk,
+    CreateVm,
+    Declined,
+    FormCluster,
+    JoinNode,
+    PauseNode,
+    Request,
+    SetProperties,
+    SetProperty,
+    SetQuorum,
+    ValidateNodes,
+)
+from coordinator.storage.disks import queries
+from coordinator.storage.disks.plans import AddDisk
+from coordinator.storage.disks.quorum_disk import why_unfit
+from coordinator.store.cache import Book
+from coordinator.store.disk_rows import DiskRow, disk_key
+from coordinator.store.rows import VIEW, ViewRow
+from coordinator.validation.gathering import in_use
+from protocol.disks import DiskId, DiskRole, witness_path
+from protocol.names import QuorumMode, View, ViewNumber, VoteConfig, Witness, WitnessKind
+from tests.coordinator.ground import A, B, spec
+from tests.coordinator.networks.test_vm_addresses import SERVICE, given, stage_on
+from tests.coordinator.stage import SQL, D, Stage, member
+
+DATA, QUORUM = DiskId("6001"), DiskId("6002")
+WITNESS = Witness("w", WitnessKind.DISK, witness_path(QUORUM))
+
+
+def another() -> Neighbours:
+    """The cluster test of the nodes c and d, with a disk, a witness, and a VM with an address."""
+    stage = Stage("cd")
+    stage.put(disk_key(DATA), DiskRow(DATA, 1, 2**30, DiskRole.AVAILABLE).data())
+    votes = VoteConfig(1, (), witness=WITNESS, witness_votes=1)
+    view = View(ViewNumber(1), (member("c"), member("d")), votes)
+    stage.put(VIEW, ViewRow(view, view, stage.scene.term).data())
+    row = stage.vm(SQL, owner="c")
+    stage.put(f"vm/{SQL}", replace(row, spec=replace(SERVICE, address="10.0.1.254")).data())
+    return neighbours([stage.scene.book, Book()])
+
+
+def test_all_that_a_cluster_has_is_known_by_its_name() -> None:
+    found = another()
+
+    assert found.names == ("test",), "a place without a cluster has nothing"
+    assert set(found.nodes) == {"c", "d"}
+    assert found.disks == {DATA: "test", QUORUM: "test"}
+    assert found.addresses == {"10.0.1.254"}
+
+
+def test_a_node_of_another_cluster_is_not_taken() -> None:
+    stage = Stage("ab")
+    stage.scene.neighbours = another()
+
+    refusal = Join(RequestId(1), D).draft(stage.scene)
+
+    assert isinstance(refusal, Declined)
+    assert (refusal.code, "the cluster test" in refusal.sentence) == ("node-taken", True)
+
+
+def test_a_disk_of_another_cluster_is_neither_added_nor_a_witness_nor_tested() -> None:
+    stage = Stage("ab")
+    stage.scene.neighbours = another()
+
+    for disk in (DATA, QUORUM):
+        refusal = AddDisk(RequestId(1), disk).draft(stage.scene)
+        assert isinstance(refusal, Declined)
+        assert refusal.code == "disk-in-use"
+        assert disk not in queries.available(stage.scene)
+        assert in_use(stage.scene)[disk] == "a disk of the cluster test"
+    witness = why_unfit(stage.scene, replace(WITNESS, path=witness_path(DATA)))
+    assert witness is not None
+    assert witness.code == "disk-in-use"
+
+
+def test_a_cluster_is_not_renamed_to_what_another_one_is_called() -> None:
+    stage = Stage("ab")
+    stage.scene.neighbours = Neighbours(names=("c2",))
+
+    refusal = Configure(RequestId(1), (("Name", "C2"),)).draft(stage.scene)
+
+    assert isinstance(refusal, Declined)
+    assert refusal.code == "cluster-exists"
+
+
+def test_no_two_vms_have_one_address_whatever_their_clusters() -> None:
+    stage = stage_on("10.0.1.0/24")
+    stage.scene.neighbours = another()
+
+    assert given(stage) == "10.0.1.253"
+
+
+@pytest.mark.parametrize(
+    ("request_", "nodes", "reaches"),
+    [
+        (FormCluster("c2", (A, B)), (A, B), True),
+        (JoinNode(A), (A,), True),
+        (ValidateNodes((B,)), (B,), True),
+        (ValidateNodes(()), (), True),
+        (AddClusterDisk(DATA), (), True),
+        (CreateVm(SQL, spec(), None, True), (), True),
+        (SetQuorum(QuorumMode.NODE_AND_DISK, WITNESS), (), True),
+        (SetProperty("name", "c2"), (), True),
+        (SetProperties((("QuorumGraceTime", 5), ("Name", "c2"))), (), True),
+        (SetProperty("SameSubnetDelay", 500), (), False),
+        (PauseNode(A, drain=False), (), False),
+    ],
+)
+def test_what_reaches_beyond_a_cluster_is_known(
+    request_: Request, nodes: tuple[str, ...], reaches: bool
+) -> None:
+    assert (nodes_wanted(request_), reaches_out(request_)) == (nodes, reaches)

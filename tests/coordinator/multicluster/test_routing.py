@@ -1,0 +1,55 @@
+"""Whose a node's link is, where one coordinator leads several clusters."""
+
+import pytest
+
+from coordinator.multicluster.routing import ROOMS_MAX, Known, called, place_for_new, room_of
+from coordinator.requests import Declined
+from protocol.messages import Hello
+from protocol.names import ClusterId
+from tests.coordinator.ground import A, B, C
+from tests.coordinator.leadership.test_invalid_hello import stranger
+
+NOTHING = Known(node=False, cluster=False)
+NAMED = Known(node=True, cluster=False)
+ITS_OWN = Known(node=True, cluster=True)
+REMOVED = Known(node=False, cluster=True)
+FREE, MEMBER = stranger(), stranger(cluster=ClusterId("c2"))
+
+
+@pytest.mark.parametrize(
+    ("said", "known", "wanted_by", "place"),
+    [
+        (FREE, [], 0, 0),
+        (FREE, [NOTHING, NOTHING], 0, 0),
+        (FREE, [NOTHING, NOTHING], 1, 1),
+        (FREE, [NOTHING, NAMED], 0, 1),  # it was taken in, and was not told yet
+        (FREE, [NAMED, NOTHING], 1, 0),
+        (MEMBER, [NOTHING, ITS_OWN], 0, 1),
+        (MEMBER, [NAMED, ITS_OWN], 0, 1),  # another cluster has a node that is called the same
+        (MEMBER, [NOTHING, REMOVED], 0, 1),
+        (MEMBER, [NOTHING, NOTHING], 1, 0),
+    ],
+)
+def test_a_link_is_the_rooms_that_knows_most_of_its_node(
+    said: Hello, known: list[Known], wanted_by: int, place: int
+) -> None:
+    assert room_of(said, known, wanted_by) == place
+
+
+def test_only_free_nodes_of_other_rooms_are_called() -> None:
+    assert called((A, B, C), {A: 0, B: 1}, to=1) == {A}
+    assert called((), {A: 0}, to=1) == set()
+
+
+def test_a_cluster_is_formed_in_the_first_room_that_has_none() -> None:
+    assert place_for_new([False, True, True], grows=True) == 1
+    assert place_for_new([True], grows=False) == 0
+    assert place_for_new([False, False], grows=True) == 2
+
+
+def test_there_are_only_so_many_clusters() -> None:
+    shared, full = place_for_new([False], False), place_for_new([False] * ROOMS_MAX, True)
+    assert isinstance(shared, Declined)
+    assert shared.code == "cluster-exists"
+    assert isinstance(full, Declined)
+    assert full.code == "too-many-clusters"

@@ -1,0 +1,87 @@
+"""Votes that follow who is up: 2012, and 2012 R2, which keeps their sum odd."""
+
+from dataclasses import replace
+
+from coordinator.store.rows import CLUSTER
+from protocol.names import Personality
+from tests.coordinator.quorum.test_assignment import DISK, NODES_DISK, lab, votes
+
+# ---- 2012
+
+
+def test_2012_counts_who_is_up_and_deals_no_node_out() -> None:
+    world = lab("abcd", personality=Personality.V2012)
+    world.die("d")
+    world.after(25)
+    assert votes(world) == {"a": 1, "b": 1, "c": 1, "d": 0}
+    world.die("c")
+    world.after(25)
+    assert votes(world) == {"a": 1, "b": 1, "c": 0, "d": 0}, "an even number stays even"
+    world.die("b")
+    world.after(25)
+
+    assert not world.core.leads
+
+
+# ---- 2012 R2
+
+
+def test_votes_follow_the_survivors_down_to_the_last_node() -> None:
+    world = lab("abc", personality=Personality.R2012)
+    world.die("c")
+    world.after(25)
+    assert votes(world) == {"a": 1, "b": 0, "c": 0}, "the highest id goes without"
+    world.die("b")
+    world.after(25)
+
+    assert world.core.leads
+    assert [m["node"] for m in world.row("view")["members"]] == ["a"]
+
+
+def test_dynamic_votes_do_not_survive_a_majority_that_goes_at_once() -> None:
+    world = lab("abc", personality=Personality.R2012)
+    world.die("b", "c")
+    world.after(25)
+
+    assert not world.core.leads
+
+
+def test_a_dynamic_witness_votes_only_beside_an_even_number_of_nodes() -> None:
+    world = lab("abcd", NODES_DISK, DISK, Personality.R2012)
+    assert world.row("view")["votes"]["witness_votes"] == 1
+    world.die("d")
+    world.after(25)
+    assert world.row("view")["votes"]["witness_votes"] == 0
+    world.die("c")
+    world.after(25)
+    assert world.row("view")["votes"]["witness_votes"] == 1
+    assert votes(world) == {"a": 1, "b": 1, "c": 0, "d": 0}
+    world.after(10)
+    world.die("b")
+    world.after(25)
+    assert world.core.leads
+    assert [m["node"] for m in world.row("view")["members"]] == ["a"]
+
+
+def test_who_goes_without_a_vote_can_be_named() -> None:
+    world = lab("abc", personality=Personality.R2012)
+    scene = world.core._desk.scene
+    assert scene.book.cluster is not None
+    named = replace(scene.book.cluster, properties=(("LowerQuorumPriorityNodeID", 1),))
+    scene.book.learn(CLUSTER, scene.book.revision(CLUSTER), named.data())
+    world.die("c")
+    world.after(25)
+
+    assert votes(world) == {"a": 0, "b": 1, "c": 0}
+
+
+def test_dynamic_quorum_can_be_switched_off() -> None:
+    world = lab("abc", personality=Personality.R2012)
+    scene = world.core._desk.scene
+    assert scene.book.cluster is not None
+    off = replace(scene.book.cluster, properties=(("DynamicQuorum", 0),))
+    scene.book.learn(CLUSTER, scene.book.revision(CLUSTER), off.data())
+    world.die("c")
+    world.after(25)
+
+    assert votes(world) == {"a": 1, "b": 1, "c": 1}

@@ -1,0 +1,47 @@
+"""How a drain is held against what was foretold of it."""
+
+import io
+
+import pytest
+from rich.console import Console
+
+from lab.bench.loads import Load
+from lab.bench.migration.draining import AT_ONCE, LOADS, Drained, Drains, as_table
+from protocol.workload import parse_workload
+
+TOLD = {"likely": 5.0, "least": 4.0, "most": 6.0, "limit": 50.0}
+ORDER = ("records", "zipf", "uniform", "idle")
+
+
+def a_drain(took_s: float, order: tuple[str, ...] = ORDER, at_once: int = 1) -> Drained:
+    return Drained(at_once, TOLD, ORDER, took_s, order, {"zipf": 0.1, "idle": 0.02})
+
+
+def shown(found: Drains) -> str:
+    out = io.StringIO()
+    Console(file=out, width=200).print(as_table(found))
+    return out.getvalue()
+
+
+def test_a_drain_is_scored_by_its_time_its_bounds_and_its_order() -> None:
+    assert a_drain(4.0).error == pytest.approx(0.25)
+    assert a_drain(4.0).is_within
+    assert not a_drain(6.5).is_within
+
+    text = shown(Drains(1 << 27, {1: [a_drain(4.0), a_drain(6.5, ORDER[::-1])], 2: []}))
+
+    assert text.count("1 of 2") == 2
+    assert "0.24 (0.23 to 0.25)" in text
+
+
+def test_two_at_once_stand_beside_one_after_the_other() -> None:
+    assert "0.50 (0.50 to 0.50)" in shown(
+        Drains(1 << 27, {1: [a_drain(6.0)], 2: [a_drain(3.0, at_once=2)]})
+    )
+    assert Drains(1 << 27).as_data() == {"vm_bytes": 1 << 27, "drains": []}
+    assert list(Drains(1 << 27).found) == list(AT_ONCE)
+
+
+@pytest.mark.parametrize(("name", "load", "rate"), LOADS)
+def test_vms_of_a_drain_have_workloads_that_there_are(name: str, load: Load, rate: int) -> None:
+    assert parse_workload(f"{load.kind}:rate={rate}B/s").name == name

@@ -1,0 +1,42 @@
+import pytest
+
+from lab.bench.loads import CALM, IDLE, Load
+from lab.bench.migration.emulated import (
+    BYTES_PER_S,
+    PAGE_BYTES_PER_S,
+    Emulated,
+    as_table,
+    reckoned_s,
+    topology,
+)
+
+MEMORY = 1 << 30
+
+
+def test_an_idle_guest_takes_its_memory_by_the_wire() -> None:
+    assert reckoned_s(MEMORY, IDLE) == pytest.approx(MEMORY / PAGE_BYTES_PER_S)
+
+
+def test_a_guest_that_writes_little_of_a_large_set_takes_as_long_as_the_geometric_series() -> None:
+    """No page is written twice in a round, so each has the same part of the one before."""
+    share = 0.1
+    load = Load("calm", "uniform", round(share * PAGE_BYTES_PER_S), MEMORY << 10)
+
+    total_s = reckoned_s(MEMORY << 11, load)
+
+    assert total_s == pytest.approx((MEMORY << 11) / PAGE_BYTES_PER_S / (1 - share), rel=0.01)
+
+
+def test_it_is_judged_by_the_median_beside_what_was_reckoned() -> None:
+    found = Emulated(10.0, {"loopback": [9.5, 10.9, 30.0], "netns": [11.2]}, {"other": "no rights"})
+
+    assert found.verdict("loopback") == "held: +9.0 %"
+    assert found.verdict("netns") == "missed: +12.0 %"
+    assert as_table(MEMORY, found).caption == "other: no rights"
+
+
+def test_only_the_wire_of_migrations_is_slow() -> None:
+    rates = {name: network.rate for name, network in topology(MEMORY).networks.items()}
+
+    assert rates == {"management": None, "migration": BYTES_PER_S, "csv": None}
+    assert CALM.in_memory(MEMORY) == CALM.set_bytes

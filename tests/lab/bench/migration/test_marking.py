@@ -1,0 +1,82 @@
+import re
+
+import pytest
+
+from lab.bench.migration.comparing import Compared, Found
+from lab.bench.migration.comparisons import MARKED, MARKED_SET_BYTES, MarkedCase
+from lab.bench.migration.marking import dirty_share, picture, plateaus, sent_share, shown, table
+from lab.bench.moving import Measured
+from protocol.names import PAGE_BYTES
+
+pytestmark = pytest.mark.usefixtures("_fonts")
+
+SET_PAGES = MARKED_SET_BYTES // PAGE_BYTES
+
+
+def a_run(share: float) -> Measured:
+    pages = round(SET_PAGES * share)
+    rows = [
+        {
+            "round": number,
+            "pages": pages if number else 2 * SET_PAGES,
+            "seconds": 1.0,
+            "wire_bytes": pages * PAGE_BYTES,
+            "dirty_pages_at_end": pages,
+        }
+        for number in range(10)
+    ]
+    last = {**rows[-1], "dirty_pages_at_end": 0, "pages": 1}
+    return Measured(1.0, 0.1, 1.0, 1, 64 << 20, prepare_s=0.1, rounds=[*rows, last])
+
+
+def compared(off: float = 0.0) -> Compared:
+    found = []
+    for case in MARKED.cases:
+        assert isinstance(case, MarkedCase)
+        share = dirty_share(case.marking, case.times_the_wire) + off
+        found.append(Found(case, [a_run(share), a_run(share), a_run(share)]))
+    return Compared(MARKED, MARKED.fixed_bytes, found)
+
+
+@pytest.mark.parametrize(
+    ("times", "at_start", "when_sent"),
+    [(1.2, 0.314, 0.167), (1.5, 0.583, 0.333), (2.0, 0.797, 0.5), (3.0, 0.940, 0.667)],
+)
+def test_theory_is_that_of_the_field(times: float, at_start: float, when_sent: float) -> None:
+    assert dirty_share("round", times) == pytest.approx(at_start, abs=0.001)
+    assert dirty_share("sent", times) == pytest.approx(when_sent, abs=0.001)
+    assert when_sent <= dirty_share("peek", times) <= at_start
+    assert sent_share("peek", times) < when_sent
+
+
+def test_a_guest_that_is_slower_than_its_wire_has_no_plateau() -> None:
+    assert dirty_share("round", 0.9) == dirty_share("sent", 1.0) == 0.0
+
+
+def test_a_plateau_is_read_from_settled_rounds_without_the_last() -> None:
+    for one in plateaus(compared()):
+        assert one.dirty.median == pytest.approx(
+            dirty_share(one.marking, one.times_the_wire), abs=1e-3
+        )
+        assert one.sent.count == 3
+
+
+def test_measured_and_theory_stand_side_by_side() -> None:
+    rows = table(plateaus(compared(off=0.01))).rows
+
+    assert list(rows[2]) == ["round", "2.00", "0.81 (0.81 to 0.81)", "0.80", *rows[2][4:]]
+    assert len(rows) == len(MARKED.cases)
+
+
+def test_the_report_shows_each_marking_as_points_on_a_curve() -> None:
+    drawn = picture(plateaus(compared()))
+
+    assert all(re.search(rf">{name}<", drawn) for name in ("round", "sent", "peek"))
+    assert shown(compared()).pictures[0][0] == drawn
+
+
+def test_what_was_not_measured_is_not_drawn() -> None:
+    missing = Compared(MARKED, 1 << 26, [Found(case, missing="No.") for case in MARKED.cases])
+
+    assert plateaus(missing) == []
+    assert not shown(missing).pictures

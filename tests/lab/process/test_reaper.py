@@ -1,0 +1,23 @@
+from pathlib import Path
+
+from lab.fabric.loopback import Loopback
+from lab.home import Home
+from lab.process.reaper import Keeper
+from lab.topology.topology import parse_topology
+
+TOPOLOGY = parse_topology("name: lab\nnetworks: {lan: {subnet: 10.0.1.0/24}}\nnodes: {node1: {}}\n")
+
+
+async def test_of_a_start_that_was_killed_between_networks_and_programs_nothing_is_left(
+    tmp_path: Path,
+) -> None:
+    home = Home(tmp_path / "home")
+    home.private(home.folder("lab"))
+    Loopback().take(TOPOLOGY, home)
+    keeper = Keeper(home, tmp_path / "kept")
+    keeper.keep("lab")
+
+    await keeper.end()
+
+    assert not home.folder("lab").exists()
+    assert not any((home.root / "octets").iterdir())

@@ -1,0 +1,106 @@
+"""Coming first on the processors, and never for long."""
+
+import asyncio
+import os
+import subprocess
+import sys
+import threading
+from collections.abc import AsyncIterator
+
+import pytest
+
+from protocol.io.realtime import THIS_THREAD, Haste, Precedence, ease, hasten, may_hasten
+from protocol.io.threads import WorkThread
+
+pytestmark = pytest.mark.skipif(not may_hasten(), reason="real-time priority is not allowed here")
+
+USUAL, PATIENCE_S = 0, 10.0
+UNPRIVILEGED = """
+import asyncio, os, resource
+from protocol.io.haste import Haste, may_hasten
+
+async def main():
+    resource.setrlimit(resource.RLIMIT_RTPRIO, (0, 0))
+    if os.getuid() == 0:
+        os.setuid(65534)
+    haste = Haste()
+    haste.follow(True)
+    print(may_hasten(), os.sched_getparam(0).sched_priority)
+    haste.follow(False)
+
+import concurrent.futures.thread
+asyncio.run(main())
+"""
+
+
+def precedence() -> int:
+    return os.sched_getparam(THIS_THREAD).sched_priority
+
+
+@pytest.fixture
+async def thread() -> AsyncIterator[WorkThread]:
+    """One that is there already."""
+    made = WorkThread("test")
+    await made.run(precedence)
+    yield made
+    await made.end()
+
+
+@pytest.fixture
+async def haste() -> AsyncIterator[Haste]:
+    made = Haste(PATIENCE_S)
+    yield made
+    made.follow(False)
+
+
+async def test_the_loop_and_its_threads_come_first_while_a_guest_waits_and_no_longer(
+    thread: WorkThread, haste: Haste
+) -> None:
+    for _ in range(2):
+        haste.follow(True)
+        assert precedence() > await thread.run(precedence) > USUAL
+
+        haste.follow(False)
+        assert precedence() == await thread.run(precedence) == USUAL
+
+
+async def test_it_ends_by_itself_also_under_busy_threads_and_does_not_begin_again(
+    thread: WorkThread,
+) -> None:
+    def work_while_in_haste() -> None:
+        while precedence() != USUAL and not stop.is_set():
+            pass
+
+    haste, stop = Haste(0.001), threading.Event()
+    haste.follow(True)
+    try:
+        await asyncio.wait_for(thread.run(work_while_in_haste), PATIENCE_S)
+        haste.follow(True)
+        assert precedence() == USUAL
+    finally:
+        stop.set()
+        haste.follow(False)
+
+
+async def test_what_is_started_in_haste_has_none_of_it(haste: Haste) -> None:
+    haste.follow(True)
+    thread = WorkThread("late")
+
+    assert await thread.run(precedence) == USUAL
+    await thread.end()
+
+
+async def test_a_policy_that_somebody_has_chosen_stays(thread: WorkThread) -> None:
+    def chosen() -> tuple[bool, int]:
+        os.sched_setscheduler(THIS_THREAD, os.SCHED_BATCH, os.sched_param(0))
+        is_hasty = hasten(THIS_THREAD, Precedence.WORKER)
+        ease(THIS_THREAD)
+        return is_hasty, os.sched_getscheduler(THIS_THREAD)
+
+    assert await thread.run(chosen) == (False, os.SCHED_BATCH)
+
+
+def test_who_is_not_allowed_to_goes_on_as_usual() -> None:
+    done = subprocess.run([sys.executable, "-c", UNPRIVILEGED], capture_output=True, text=True)
+
+    assert (done.stdout, done.stderr) == ("False 0\n", "")

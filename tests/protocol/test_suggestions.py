@@ -1,0 +1,25 @@
+"""Whoever mistypes a name hears which one he may have meant."""
+
+import pytest
+
+from protocol.suggestions import nearest, unknown
+
+NODES = ("node1", "node2", "Node10")
+
+
+@pytest.mark.parametrize(
+    ("typed", "meant"),
+    [
+        *(("nodee1", "node1"), ("NODE1", "node1"), ("node-10", "Node10")),
+        *(("node9", None), ("backup", None), ("", None)),
+    ],
+)
+def test_the_nearest_name_is_meant_unless_several_are(typed: str, meant: str | None) -> None:
+    assert nearest(typed, NODES) == meant
+
+
+def test_where_no_name_is_near_there_is_other_advice() -> None:
+    assert unknown("node", "nodee1", NODES, "list them") == (
+        "There is no node 'nodee1': did you mean 'node1'?"
+    )
+    assert unknown("node", "backup", NODES, "list them") == "There is no node 'backup': list them."
