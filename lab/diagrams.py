@@ -162,8 +162,15 @@ def _scene(is_member: bool, is_linked: bool, is_heard: bool, is_paused: bool) ->
     for number, member in enumerate((_member("a"), _member("b")), start=1):
         if member.node == "b" or is_linked:
             hello = Hello(
-                *(member.node, member.incarnation, CLUSTER, Term(1), ViewNumber(1), None),
-                *(member.endpoint, 0, "map"),
+                member.node,
+                member.incarnation,
+                CLUSTER,
+                Term(1),
+                ViewNumber(1),
+                None,
+                member.endpoint,
+                0,
+                "map",
             )
             scene.agents.greet(LinkId(number), hello, 0.0)
     for agent in scene.agents:

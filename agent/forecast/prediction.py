@@ -78,7 +78,12 @@ def predict(sample: Sample, way: WayAhead, name: str, policy: Policy, seen: Seen
     rounds, wire, total, blackout = (_figure(name, found, limit) for name in names)
     likely = plays[0]
     return Forecast(
-        *(name, rounds, wire, total, blackout, likely.reason),
+        name,
+        rounds,
+        wire,
+        total,
+        blackout,
+        likely.reason,
         ends_by_itself=not likely.bounded,
         first_dirty_pages=float(likely.rounds[0].dirty_pages_at_end),
     )

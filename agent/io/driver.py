@@ -88,7 +88,10 @@ class Driver:
         self._warm = warm
         self._kept = KeptImages(kept_bytes, memory_bytes, self._feed)
         self._vms = Vms(
-            *(warm, self._lease, tracker, self._storage),
+            warm,
+            self._lease,
+            tracker,
+            self._storage,
             self._feed,
             self._spawn,
             kept=self._kept,

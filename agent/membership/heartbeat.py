@@ -105,8 +105,12 @@ class Heartbeats:
         self._members = {m.node: m.incarnation for m in view.members if m.node != self._node}
         fresh = [
             Route(
-                *(member.node, member.incarnation, network, address),
-                *(member.endpoint.heartbeat_port, now),
+                member.node,
+                member.incarnation,
+                network,
+                address,
+                member.endpoint.heartbeat_port,
+                now,
             )
             for member in sorted(view.members, key=lambda member: member.node)
             for network, address in sorted(member.endpoint.addresses)

@@ -73,8 +73,18 @@ def packed(
         host, port = one.peer
         options = one.has_sack | one.has_clock << 1
         head = _HEAD.pack(
-            *(one.place, one.port, host, port, one.heard, one.said, one.segment_bytes, *one.scales),
-            *(options, one.clock, one.window, *map(len, queues)),
+            one.place,
+            one.port,
+            host,
+            port,
+            one.heard,
+            one.said,
+            one.segment_bytes,
+            *one.scales,
+            options,
+            one.clock,
+            one.window,
+            *map(len, queues),
         )
         length = len(head) + sum(map(len, queues))
         if used + length > room_bytes:

@@ -117,7 +117,10 @@ def events(
         only = Filter(
             None if since is None else moment(since, now),
             None if until is None else moment(until, now),
-            *(level, node, tuple(ids or ()), group),
+            level,
+            node,
+            tuple(ids or ()),
+            group,
         )
         return await read(session, after, follow, only)
 

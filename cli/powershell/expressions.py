@@ -194,7 +194,8 @@ class Expressions(ABC):
         """The value, the method's name, and what is between its brackets."""
         given = self.child(arguments, "argument_expression_list")
         return tree.Method(
-            *(self.expression(of), self.word(name.named_children[0])),
+            self.expression(of),
+            self.word(name.named_children[0]),
             tuple(self.expression(one) for one in (given.named_children if given else ())),
             self.place(name),
         )
@@ -212,7 +213,9 @@ class Expressions(ABC):
     def binary(self, node: tree_sitter.Node) -> tree.Binary:
         left, operator, right = node.children
         return tree.Binary(
-            *(self.expression(left), self.text(operator).lower(), self.right(right)),
+            self.expression(left),
+            self.text(operator).lower(),
+            self.right(right),
             self.place(operator),
         )
 

@@ -112,7 +112,7 @@ CMDLETS = (
         enter,
         (
             Parameter(
-                *("ComputerName", "text", 1), aliases=("cn", "Session"), required=True, names="node"
+                "ComputerName", "text", 1, aliases=("cn", "Session"), required=True, names="node"
             ),
         ),
         ("etsn",),

@@ -105,8 +105,14 @@ def _as_heard(scene: Scene, view: View) -> None:
         vms = scene.book.vms.values()
         row = scene.book.nodes.get(member.node)
         hello = Hello(
-            *(member.node, member.incarnation, None, scene.term, view.number, view.votes),
-            *(member.endpoint, 0 if row is None else row.memory_bytes),
+            member.node,
+            member.incarnation,
+            None,
+            scene.term,
+            view.number,
+            view.votes,
+            member.endpoint,
+            0 if row is None else row.memory_bytes,
             tracker="map",
         )
         scene.agents.greet(LinkId(number), hello, scene.now)

@@ -116,8 +116,14 @@ class Open:
     def _queued(self, scene: Scene, travel: Travel, priority: Priority, why: Declined) -> Draft:
         new = next_id(scene)
         row = QueuedRow(
-            *(new, self.vm, self.target, self.policy, self.verify),
-            *(travel, priority, scene.wall),
+            new,
+            self.vm,
+            self.target,
+            self.policy,
+            self.verify,
+            travel,
+            priority,
+            scene.wall,
         )
         return Draft(
             puts=((queued_key(new), row.data()),),

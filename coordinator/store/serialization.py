@@ -149,7 +149,13 @@ def read_spec(data: Data) -> VmSpec:
     fill, home = Fill(data["fill"]), VolumeName(data.get("home", ""))
     on_network = str(data.get("switch", "")), str(data.get("address", ""))
     return VmSpec(
-        *(data["memory_bytes"], workload, fill, data["seed"], disks, home, *on_network),
+        data["memory_bytes"],
+        workload,
+        fill,
+        data["seed"],
+        disks,
+        home,
+        *on_network,
         compatible=data.get("compatible", False),
         processor=_read_processor(data.get("processor")),
         saved=SavedState(*data["saved"]) if data.get("saved") else None,

@@ -118,7 +118,11 @@ class Field:
             self.load = load
             workload = load.workload(self.memory_bytes)
             await self.cluster.create(
-                *(VM, str(self.memory_bytes), NODES[0], workload, load.fill),
+                VM,
+                str(self.memory_bytes),
+                NODES[0],
+                workload,
+                load.fill,
                 within_s=CREATED_WITHIN_S,
             )
 

@@ -130,7 +130,8 @@ def curves(lines: Sequence[Curve], across: str, up: str) -> str:
                 below = [m - low for m, low in zip(middle, least, strict=True)]
                 above = [high - m for m, high in zip(middle, most, strict=True)]
                 axes.errorbar(
-                    *(at, middle),
+                    at,
+                    middle,
                     yerr=[below, above],
                     fmt="o",
                     color=colour,

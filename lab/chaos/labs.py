@@ -134,8 +134,12 @@ async def _history(chaos: LiveChaos) -> History:
     record, began_s = Record(chaos.judge.lines), chaos.began_wall_s
     spans = [
         Span(
-            *(vm, run.first.node, run.copy, run.first.epoch),
-            *(run.began_s - began_s, run.ended_s - began_s),
+            vm,
+            run.first.node,
+            run.copy,
+            run.first.epoch,
+            run.began_s - began_s,
+            run.ended_s - began_s,
         )
         for vm, copies in record.copies.items()
         for run in runs_of(copies)

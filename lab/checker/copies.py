@@ -96,7 +96,8 @@ def others_cannot_run(record: Record) -> Iterator[Contradiction]:
                     yield against(
                         f"{vm} begins on {began.node} while it may run on {last.node} for"
                         f" {last.until_s - began.since_s:.3f} s more",
-                        *(last, began),
+                        last,
+                        began,
                     )
 
 
@@ -126,7 +127,8 @@ def entries_stay(record: Record) -> Iterator[Contradiction]:
             yield against(
                 f"{line.vm} had counted {counted} entries on {known.node} and finds {entries} on"
                 f" {line.node}",
-                *(known, line),
+                known,
+                line,
             )
         begun.add(line.copy)
         if entries >= counted:

@@ -184,5 +184,6 @@ def work_goes_on(record: Record) -> Iterator[Contradiction]:
             yield against(
                 f"{move.last.vm} had done {steps} steps on {most.node} and goes on with"
                 f" {there.steps} on {there.node}",
-                *(most, there),
+                most,
+                there,
             )

@@ -95,7 +95,8 @@ def _refusal(
     return against(
         f"{write.disk} took a write for {write.name} under epoch {write.epoch}, and epoch"
         f" {row.epoch} was {row.node}'s",
-        *(row, write),
+        row,
+        write,
     )
 
 

@@ -51,7 +51,11 @@ async def play(url: str, note: Note) -> None:
 async def hvlab(url: str, *words: str) -> Data:
     """What a command answers to scripts."""
     process = await asyncio.create_subprocess_exec(
-        *(sys.executable, "-m", "lab", *words, "--json"),
+        sys.executable,
+        "-m",
+        "lab",
+        *words,
+        "--json",
         env={**os.environ, "HVLAB_API": url},
         stdout=asyncio.subprocess.PIPE,
     )

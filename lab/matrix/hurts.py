@@ -190,7 +190,9 @@ OF_A_MIGRATION: tuple[Hurt, ...] = (
     Hurt("operators", "cancel twice", 0.0, lambda a: people.CancelTwice(a.cluster, a.attempt)),
     Hurt("operators", "stop VM", USUAL_S, lambda a: people.stop_vm(a.cluster, a.vm), moves=ENDS),
     Hurt(
-        *("operators", "send back", USUAL_S),
+        "operators",
+        "send back",
+        USUAL_S,
         lambda aim: people.send_back(aim.cluster, aim.vm, aim.source),
         moves=ENDS,
     ),

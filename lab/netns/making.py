@@ -113,7 +113,10 @@ def shape_interface(kernel: Any, index: int, shape: Shape) -> None:
     _set(kernel, index, gso_max_size=shape.packet_bytes)
     kernel.tc("add", "htb", index, ROOT, default=OTHER_MINOR)
     kernel.tc(
-        *("add-class", "htb", index, ROOT + ROOT_MINOR),
+        "add-class",
+        "htb",
+        index,
+        ROOT + ROOT_MINOR,
         parent=ROOT,
         rate=shape.rate,
         ceil=shape.rate,
@@ -122,7 +125,10 @@ def shape_interface(kernel: Any, index: int, shape: Shape) -> None:
     )
     for leaf in shape.classes:
         kernel.tc(
-            *("add-class", "htb", index, ROOT + leaf.minor),
+            "add-class",
+            "htb",
+            index,
+            ROOT + leaf.minor,
             parent=ROOT + ROOT_MINOR,
             rate=leaf.promised,
             ceil=leaf.most,
@@ -136,7 +142,9 @@ def shape_interface(kernel: Any, index: int, shape: Shape) -> None:
     for match in shape.matches:
         for keys in _keys(match):
             kernel.tc(
-                *("add-filter", "u32", index),
+                "add-filter",
+                "u32",
+                index,
                 parent=ROOT,
                 prio=2 if match.ethertype == ETHERTYPE_ARP else 1,
                 protocol=match.ethertype,

@@ -67,7 +67,8 @@ def test_what_keeps_a_cluster_is_let_go_first_but_never_its_groups(api: FakeApi)
     api.say(
         "DELETE /cluster",
         *((409, error(code, "Not yet.")) for code in ("witness-remains", "disks-remain")),
-        *((409, error("view-pending", "Not yet.")), (200, {"cluster": "C1"})),
+        (409, error("view-pending", "Not yet.")),
+        (200, {"cluster": "C1"}),
     )
     api.say("GET /nodes", (200, []))
     api.say("GET /status", (200, {"cluster": "C1", "available": []}))

@@ -96,8 +96,18 @@ def test_create_waits_until_the_vm_is_online(api: FakeApi) -> None:
 
     said = call(
         api.url,
-        *("vm", "create", "sql01", "--memory", "1GiB", "--node", "node1", "--fill", "files"),
-        *("--workload", "hotspot:rate=50MB/s,set=64MiB", "--json"),
+        "vm",
+        "create",
+        "sql01",
+        "--memory",
+        "1GiB",
+        "--node",
+        "node1",
+        "--fill",
+        "files",
+        "--workload",
+        "hotspot:rate=50MB/s,set=64MiB",
+        "--json",
     )
 
     assert (said.code, said.data, said.err) == (DONE, VM, "")

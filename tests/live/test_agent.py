@@ -56,7 +56,10 @@ def processor_s() -> float:
 
 async def refused(*words: str) -> tuple[int | None, str]:
     process = await asyncio.create_subprocess_exec(
-        *(sys.executable, "-m", "agent", *words),
+        sys.executable,
+        "-m",
+        "agent",
+        *words,
         stdout=asyncio.subprocess.PIPE,
         stderr=asyncio.subprocess.PIPE,
     )

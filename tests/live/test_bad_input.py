@@ -172,8 +172,16 @@ def test_a_vm_that_cannot_be_created_leaves_none(
 
 def test_a_vm_for_which_the_machine_has_no_memory_left_fails_with_the_reason(unhurt: Bad) -> None:
     code, out, err = unhurt.call(
-        *("vm", "create", "huge", "--memory", str(MACHINE_BYTES), "--node", "node4"),
-        *("--fill", "zero", "--json"),
+        "vm",
+        "create",
+        "huge",
+        "--memory",
+        str(MACHINE_BYTES),
+        "--node",
+        "node4",
+        "--fill",
+        "zero",
+        "--json",
     )
     assert code == FAILED, (out, err)
     assert "more memory than this machine has free" in json.loads(out)["error"]["message"]

@@ -34,7 +34,10 @@ class Running:
 
 async def begin(*args: str, fd: int | None = None) -> asyncio.subprocess.Process:
     return await asyncio.create_subprocess_exec(
-        *(sys.executable, "-m", "coordinator", *args),
+        sys.executable,
+        "-m",
+        "coordinator",
+        *args,
         cwd=ROOT,
         stdout=asyncio.subprocess.PIPE,
         stderr=asyncio.subprocess.PIPE,

@@ -35,7 +35,13 @@ async def test_a_migration_and_a_failover_are_seen_from_outside(
     async with live_cluster(3, tmp_path, story) as cluster:
         await cluster.create("vm1", "16MiB", "node1", "uniform:rate=4MB/s")
         recorder = await asyncio.create_subprocess_exec(
-            *(sys.executable, "-m", "lab", "record", str(file), "--name", cluster.lab.name),
+            sys.executable,
+            "-m",
+            "lab",
+            "record",
+            str(file),
+            "--name",
+            cluster.lab.name,
             env={**os.environ, "HVLAB_HOME": str(tmp_path / "home")},
         )
 

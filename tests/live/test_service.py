@@ -107,7 +107,13 @@ class Program:
 async def asked_by(home: Home, number: str, *argv: str) -> AsyncIterator[Program]:
     """`hvlab client` with that program; `number` finds the count in each line that it prints."""
     process = await asyncio.create_subprocess_exec(
-        *(sys.executable, "-m", "lab", "client", "web", "--", *argv),
+        sys.executable,
+        "-m",
+        "lab",
+        "client",
+        "web",
+        "--",
+        *argv,
         env={**os.environ, "HVLAB_HOME": str(home.root)},
         stdout=asyncio.subprocess.PIPE,
     )

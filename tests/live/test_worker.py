@@ -47,7 +47,10 @@ class Node:
             memory = VmMemory.create("test", order.spec.memory_bytes)
             self.memories.append(memory)
         worker = await VmWorker.spawn(
-            *(self.warm, memory, self.lease, order),
+            self.warm,
+            memory,
+            self.lease,
+            order,
             epoch=Epoch(3),
             holds=holds,
             died=self.deaths.append,
@@ -309,7 +312,7 @@ async def test_a_worker_that_ends_while_it_fills_the_memory_never_becomes_ready(
     node.memories.append(memory)
     order = order_of(workload, fill=Fill.RANDOM)
     worker = await VmWorker.spawn(
-        *(node.warm, memory, node.lease, order), epoch=Epoch(3), died=node.deaths.append
+        node.warm, memory, node.lease, order, epoch=Epoch(3), died=node.deaths.append
     )
     node.workers.append(worker)
     assert worker.pid is not None

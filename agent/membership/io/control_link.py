@@ -43,7 +43,8 @@ class ControlLink:
         for local, host, port in itertools.cycle(self._addresses):
             try:
                 link = await open_link(
-                    *(host, port),
+                    host,
+                    port,
                     local_addr=local,
                     timeout_s=search.connect_within_s,
                     peer="coordinator",

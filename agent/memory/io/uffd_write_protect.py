@@ -118,9 +118,18 @@ class PagemapScan:
         argument = bytearray(
             struct.pack(
                 "<12Q",
-                *(96, flags, start, end, 0),
-                *(room.ctypes.data, len(room), 0),
-                *(0, _IS_WRITTEN, 0, _IS_WRITTEN),
+                96,
+                flags,
+                start,
+                end,
+                0,
+                room.ctypes.data,
+                len(room),
+                0,
+                0,
+                _IS_WRITTEN,
+                0,
+                _IS_WRITTEN,
             )
         )
         count = fcntl.ioctl(self._fd, _PAGEMAP_SCAN, argument)

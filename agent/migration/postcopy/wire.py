@@ -92,7 +92,7 @@ def encode(attempt: AttemptId, kind: Kind, numbers: Pages, payload: Content = NO
     named = numbers.astype(_NUMBER).tobytes()
     checksum = checksum_of(named, payload)
     payload_bytes = len(payload) * PAGE_BYTES
-    head = _HEADER.pack(*(MAGIC, VERSION, kind, attempt, len(numbers), payload_bytes, checksum))
+    head = _HEADER.pack(MAGIC, VERSION, kind, attempt, len(numbers), payload_bytes, checksum)
     return head + named
 
 

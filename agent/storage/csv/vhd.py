@@ -56,9 +56,21 @@ def footer(size_bytes: int, uuid: bytes, created_s: float) -> bytes:
         )
     content = bytearray(
         _FOOTER.pack(
-            *(COOKIE, 2, 0x00010000, 0xFFFFFFFFFFFFFFFF),
-            *(max(0, min(int(created_s) - EPOCH_S, 0xFFFFFFFF)), b"hvlb", 0x00010000, b"Wi2k"),
-            *(size_bytes, size_bytes, *geometry(size_bytes), FIXED, 0, uuid, 0),
+            COOKIE,
+            2,
+            0x00010000,
+            0xFFFFFFFFFFFFFFFF,
+            max(0, min(int(created_s) - EPOCH_S, 0xFFFFFFFF)),
+            b"hvlb",
+            0x00010000,
+            b"Wi2k",
+            size_bytes,
+            size_bytes,
+            *geometry(size_bytes),
+            FIXED,
+            0,
+            uuid,
+            0,
         ).ljust(FOOTER_BYTES, b"\0")
     )
     struct.pack_into(">I", content, _CHECKSUM_AT, _checksum(content))

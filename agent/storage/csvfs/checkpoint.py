@@ -56,8 +56,12 @@ def decode(payload: bytes) -> Metadata:
 def _take(metadata: Metadata, values: Any) -> None:
     id, parent, name, is_folder, size_bytes, extents, epochs = values
     node = Node(
-        *(counted(id), counted(parent), written_as(name, str), written_as(is_folder, bool)),
-        *(counted(size_bytes), unflat(extents)),
+        counted(id),
+        counted(parent),
+        written_as(name, str),
+        written_as(is_folder, bool),
+        counted(size_bytes),
+        unflat(extents),
         {written_as(vm, str): counted(epoch) for vm, epoch in epochs.items()},
     )
     if node.id in metadata.nodes:

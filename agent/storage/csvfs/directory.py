@@ -217,8 +217,12 @@ class Metadata:
         self.cost_bytes += node.cost_bytes
         self.keep(
             Grant(
-                *(change.grant, change.file, change.holder),
-                *(change.writable, change.vm, change.epoch),
+                change.grant,
+                change.file,
+                change.holder,
+                change.writable,
+                change.vm,
+                change.epoch,
             )
         )
 

@@ -44,8 +44,14 @@ class Frame:
 def packed(kind: bytes, uuid: bytes, frame: Frame) -> bytes:
     """As whole blocks, with the checksum over all but itself."""
     header = _HEADER.pack(
-        *(kind, len(frame.payload), uuid, frame.sequence),
-        *(frame.epoch, frame.chain, frame.position, 0),
+        kind,
+        len(frame.payload),
+        uuid,
+        frame.sequence,
+        frame.epoch,
+        frame.chain,
+        frame.position,
+        0,
     )[:_CHECKSUM_AT]
     checksum = crc32c(frame.payload, crc32c(header))
     content = header + checksum.to_bytes(4, "big") + frame.payload

@@ -60,8 +60,16 @@ class Superblock:
 
     def to_bytes(self) -> bytes:
         fields = _FIELDS.pack(
-            *(MAGIC, VERSION, BLOCK_BYTES, self.uuid, self.label.encode(), self.blocks),
-            *(self.journal_blocks, self.slot_blocks, self.epoch, self.generation),
+            MAGIC,
+            VERSION,
+            BLOCK_BYTES,
+            self.uuid,
+            self.label.encode(),
+            self.blocks,
+            self.journal_blocks,
+            self.slot_blocks,
+            self.epoch,
+            self.generation,
         )
         body = fields.ljust(BLOCK_BYTES - _CHECKSUM.size, b"\0")
         return body + _CHECKSUM.pack(crc32c(body))

@@ -101,8 +101,15 @@ class TrialDisks:
             except (DiskError, TimeoutError) as error:
                 why = _sentence(error)
         return DiskLook(
-            *(seen.disk, seen.product, serial, seen.size_bytes, seen.block_bytes),
-            *(seen.paths, seen.paths_up, seen.content, keys),
+            seen.disk,
+            seen.product,
+            serial,
+            seen.size_bytes,
+            seen.block_bytes,
+            seen.paths,
+            seen.paths_up,
+            seen.content,
+            keys,
             why or ("" if found is not None else UNSEEN),
         )
 

@@ -97,7 +97,7 @@ class Worker:
         memory = shared.memory.array
         self._adapter = self._adapter_of(order) if workload.name == "service" else None
         self._guest: Guest = guest_of(
-            *(workload, memory, marks, order.disk_bytes, self._adapter), order.spec.processor
+            workload, memory, marks, order.disk_bytes, self._adapter, order.spec.processor
         )
         self._connections = None if self._adapter is None else ConnectionPages(memory, marks)
         self._unit_bytes = unit_bytes(workload)

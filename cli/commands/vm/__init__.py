@@ -128,7 +128,8 @@ def create(
     highly available.
     """
     body = wanted(
-        *(name, memory),
+        name,
+        memory,
         node=node,
         workload=workload,
         fill=fill.value,

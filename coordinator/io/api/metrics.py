@@ -39,8 +39,10 @@ def families(picture: Picture, events: Mapping[str, int]) -> Iterator[Metric]:
     yield from _of_migrations(picture.attempts)
     yield from _under_way([one for one in picture.attempts if "since_s" in one])
     yield _counter(
-        *("hvlab_events", "Events of the log since this coordinator was first asked for metrics."),
-        *(("level",), (([level], events.get(level, 0)) for level in LEVELS)),
+        "hvlab_events",
+        "Events of the log since this coordinator was first asked for metrics.",
+        ("level",),
+        (([level], events.get(level, 0)) for level in LEVELS),
     )
 
 
@@ -56,8 +58,10 @@ def _of_quorum(picture: Picture) -> Iterator[Metric]:
 def _of_nodes(nodes: Sequence[Data]) -> Iterator[Metric]:
     states = Counter(node["state"] for node in nodes)
     yield _gauges(
-        *("hvlab_nodes", "Nodes by their state."),
-        *(("state",), (([state.value], states[state.value]) for state in NodeState)),
+        "hvlab_nodes",
+        "Nodes by their state.",
+        ("state",),
+        (([state.value], states[state.value]) for state in NodeState),
     )
     heard = [node for node in nodes if node["silent_s"] is not None]
     for name, meaning, key, of in (
@@ -70,7 +74,8 @@ def _of_nodes(nodes: Sequence[Data]) -> Iterator[Metric]:
     routes = Counter((route["network"], route["up"]) for node in nodes for route in node["routes"])
     networks = sorted({network for network, _ in routes})
     yield _gauges(
-        *("hvlab_heartbeat_routes", "From a node to another: whether heartbeats arrive."),
+        "hvlab_heartbeat_routes",
+        "From a node to another: whether heartbeats arrive.",
         ("network", "state"),
         (
             ([network, state], routes[network, up])
@@ -84,23 +89,30 @@ def _of_vms(vms: Sequence[Data]) -> Iterator[Metric]:
     counted = Counter((vm["node"] or "", vm["state"]) for vm in vms)
     yield _gauges("hvlab_vms", "VMs by node and state.", ("node", "state"), counted.items())
     yield _gauges(
-        *("hvlab_vm_dirty_bytes_per_second", "How much memory the guest writes."),
-        *(("vm",), (([vm["name"]], vm["dirty_bytes_per_s"]) for vm in vms)),
+        "hvlab_vm_dirty_bytes_per_second",
+        "How much memory the guest writes.",
+        ("vm",),
+        (([vm["name"]], vm["dirty_bytes_per_s"]) for vm in vms),
     )
     yield _gauges(
-        *("hvlab_vm_running", "1 while the guest runs on this node, 0 while it stands still."),
-        *(("vm", "node"), (([vm["name"], vm["node"] or ""], vm["running"]) for vm in vms)),
+        "hvlab_vm_running",
+        "1 while the guest runs on this node, 0 while it stands still.",
+        ("vm", "node"),
+        (([vm["name"], vm["node"] or ""], vm["running"]) for vm in vms),
     )
     # For a moment after a migration nobody has told them yet: 0 would be a guest that begins anew.
     yield _counter(
-        *("hvlab_vm_steps", "Steps of the guest; of a service, requests that it has answered."),
-        *(("vm",), (([vm["name"]], vm["steps"]) for vm in vms if vm["steps"])),
+        "hvlab_vm_steps",
+        "Steps of the guest; of a service, requests that it has answered.",
+        ("vm",),
+        (([vm["name"]], vm["steps"]) for vm in vms if vm["steps"]),
     )
 
 
 def _of_volumes(volumes: Sequence[Data]) -> Iterator[Metric]:
     yield _gauges(
-        *("hvlab_volume_owner", "1 for the node that owns the shared volume."),
+        "hvlab_volume_owner",
+        "1 for the node that owns the shared volume.",
         ("volume", "node"),
         (([one["name"], one["owner"]], 1) for one in volumes if one["owner"] is not None),
     )
@@ -115,25 +127,30 @@ def _of_volumes(volumes: Sequence[Data]) -> Iterator[Metric]:
 def _of_migrations(attempts: Sequence[Data]) -> Iterator[Metric]:
     outcomes = Counter(one["outcome"] for one in attempts)
     yield _counter(
-        *("hvlab_migrations", "Live migrations that have ended."),
-        *(("outcome",), (([outcome.value], outcomes[outcome.value]) for outcome in Outcome)),
+        "hvlab_migrations",
+        "Live migrations that have ended.",
+        ("outcome",),
+        (([outcome.value], outcomes[outcome.value]) for outcome in Outcome),
     )
     wire_bytes = sum(one["wire_bytes"] for one in attempts)
     yield _counter(
-        *("hvlab_migration_wire_bytes", "What rounds of migrations have sent over networks."),
-        *((), [((), wire_bytes)]),
+        "hvlab_migration_wire_bytes",
+        "What rounds of migrations have sent over networks.",
+        (),
+        [((), wire_bytes)],
     )
     done = [one for one in attempts if one["outcome"] == Outcome.COMPLETED.value]
     yield _histogram(
-        *("hvlab_migration_seconds", "Completed migrations, from the request to the end."),
-        *(TOTAL_S, [one["total_s"] for one in done if one["total_s"] is not None]),
+        "hvlab_migration_seconds",
+        "Completed migrations, from the request to the end.",
+        TOTAL_S,
+        [one["total_s"] for one in done if one["total_s"] is not None],
     )
     yield _histogram(
-        *(
-            "hvlab_migration_blackout_seconds",
-            "How long their guests stood still, of those completed.",
-        ),
-        *(BLACKOUT_S, [one["blackout_s"] for one in done if one["blackout_s"] is not None]),
+        "hvlab_migration_blackout_seconds",
+        "How long their guests stood still, of those completed.",
+        BLACKOUT_S,
+        [one["blackout_s"] for one in done if one["blackout_s"] is not None],
     )
 
 
@@ -146,12 +163,16 @@ def _under_way(attempts: Sequence[Data]) -> Iterator[Metric]:
         return (([one["vm"], one["source"], one["target"] or ""], value) for one, value in values)
 
     yield _gauges(
-        *("hvlab_migration_sent_bytes", "Memory that a migration under way has sent so far."),
-        *(labels, told(sent)),
+        "hvlab_migration_sent_bytes",
+        "Memory that a migration under way has sent so far.",
+        labels,
+        told(sent),
     )
     yield _gauges(
-        *("hvlab_migration_sent_bytes_per_second", "What it has sent per second since it began."),
-        *(labels, told((one, n / one["since_s"]) for one, n in sent if one["since_s"] > 0)),
+        "hvlab_migration_sent_bytes_per_second",
+        "What it has sent per second since it began.",
+        labels,
+        told((one, n / one["since_s"]) for one, n in sent if one["since_s"] > 0),
     )
 
 

@@ -96,8 +96,11 @@ class Telling:
             self._desk.pen.put(fencing.Admit(row.id, agent.incarnation, status.registrations))
         elif status.granted < status.registrations:
             message = GrantDisk(
-                *(self._desk.cluster, scene.term, agent.incarnation),
-                *(row.id, known.registrations),
+                self._desk.cluster,
+                scene.term,
+                agent.incarnation,
+                row.id,
+                known.registrations,
             )
             self._say(agent, ("grant", row.id), message)
 

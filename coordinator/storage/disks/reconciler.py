@@ -281,7 +281,7 @@ class DiskWatch:
             self._drop_key(agent, said.disk)
         generation = min(max(said.generation, 1), GENERATION_LAST)
         plan = TakeReleased(
-            *(said.disk, agent.incarnation, said.epoch, said.is_clean, generation, said.reason)
+            said.disk, agent.incarnation, said.epoch, said.is_clean, generation, said.reason
         )
         self._desk.pen.put(plan, urgent=True)
 
@@ -294,9 +294,7 @@ class DiskWatch:
         self._events.lost(row, agent, reason)
         self._desk.pen.put(fencing.Banish(disk, agent.incarnation), urgent=True)
         if row.is_served and row.owner_incarnation == agent.incarnation:
-            plan = TakeReleased(
-                *(disk, agent.incarnation, row.epoch, False, GENERATION_LAST, reason)
-            )
+            plan = TakeReleased(disk, agent.incarnation, row.epoch, False, GENERATION_LAST, reason)
             self._desk.pen.put(plan)
         for vm in queries.users_of(self._desk.scene, row.volume):
             vm_row = self._desk.scene.book.vms[vm]

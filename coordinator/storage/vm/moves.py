@@ -70,7 +70,7 @@ class OpenMove:
         assert vm.owner_incarnation is not None, vm.name
         number = 1 if vm.move is None else vm.move.number + 1
         move = StorageMove(
-            *(number, row.volume, spec, vm.epoch, vm.owner_incarnation), asked_at=scene.wall
+            number, row.volume, spec, vm.epoch, vm.owner_incarnation, asked_at=scene.wall
         )
         note = chronicle.storage_moving(vm.name, vm.owner, vm.spec.volumes, row.volume)
         return Draft(

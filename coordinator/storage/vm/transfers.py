@@ -141,7 +141,7 @@ class EndTransfer:
             ended_at=scene.wall,
         )
         note = chronicle.transfer_ended(
-            *(vm.name, transfer.node, transfer.folder, transfer.inwards), self.reason
+            vm.name, transfer.node, transfer.folder, transfer.inwards, self.reason
         )
         if transfer.inwards and self.reason:
             left = DeletedRow(vm.name, vm.epoch, delete_cleanup.disks_of(scene, vm.spec))

@@ -69,7 +69,7 @@ class Checks:
         self._last += 1
         until = scene.now + CHECK_MAX_S
         self._asked[self._last] = _Asked(
-            *(request, row.volume, row.id, agent.incarnation, row.epoch, until)
+            request, row.volume, row.id, agent.incarnation, row.epoch, until
         )
         head = self._desk.cluster, scene.term, agent.incarnation
         self._desk.send(agent, CheckVolume(*head, row.id, row.epoch, self._last))

@@ -115,7 +115,7 @@ class Pump:
         self._under_way += len(content)
         headers_bytes = SEGMENT_HEADERS_BYTES * -(-len(content) // SEGMENT_BYTES)
         self._switch.send(
-            *(self.way, content, self, headers_bytes), kind=self._kind, flow=self, is_stream=True
+            self.way, content, self, headers_bytes, kind=self._kind, flow=self, is_stream=True
         )
 
     def arrived(self, content: bytes, delivery: Delivery) -> None:
@@ -204,7 +204,10 @@ class Connection:
         told = Reset(self)
         self._heard = asyncio.Event()
         self._switch.send(
-            *(self.way, b"", told, SEGMENT_HEADERS_BYTES),
+            self.way,
+            b"",
+            told,
+            SEGMENT_HEADERS_BYTES,
             kind=self._door.kind,
             flow=told,
             is_stream=True,

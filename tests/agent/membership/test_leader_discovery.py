@@ -31,7 +31,14 @@ from protocol.names import (
 C1 = ClusterId("c1")
 ENDPOINT = Endpoint(((NetworkName("lan"), "10.0.0.1"),), 1, 2)
 STRANGER = Hello(
-    *(NodeName("node1"), Incarnation("a"), None, Term(0), ViewNumber(0), None, ENDPOINT, 4096),
+    NodeName("node1"),
+    Incarnation("a"),
+    None,
+    Term(0),
+    ViewNumber(0),
+    None,
+    ENDPOINT,
+    4096,
     tracker="map",
 )
 MEMBER = replace(STRANGER, cluster=C1)

@@ -79,7 +79,12 @@ def migrate(
         written = _written(guest, decision.throttle, seconds, todo, travel.marking, random)
         rounds += (
             RoundRecord(
-                *(number, len(todo), 0, len(todo) * PAGE_BYTES, seconds, len(written)),
+                number,
+                len(todo),
+                0,
+                len(todo) * PAGE_BYTES,
+                seconds,
+                len(written),
                 throttle=decision.throttle,
             ),
         )

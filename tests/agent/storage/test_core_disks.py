@@ -21,7 +21,7 @@ def with_disk() -> AgentCore:
         words.DisksSeen(
             (
                 words.SeenDisk(
-                    *(DISK, 1 << 26, 512, "TEST", 1, 1, DiskContent.BLANK, "", Epoch(0), NO_KEY, 0)
+                    DISK, 1 << 26, 512, "TEST", 1, 1, DiskContent.BLANK, "", Epoch(0), NO_KEY, 0
                 ),
             )
         ),

@@ -65,7 +65,7 @@ def release(epoch: int) -> say.ReleaseDisk:
 
 def seen(key: RegistrationKey = NO_KEY, registrations: int = 0) -> words.DisksSeen:
     one = words.SeenDisk(
-        *(DISK, 1 << 26, 512, "TEST", 1, 1, DiskContent.BLANK, "", Epoch(0), key, registrations)
+        DISK, 1 << 26, 512, "TEST", 1, 1, DiskContent.BLANK, "", Epoch(0), key, registrations
     )
     return words.DisksSeen((one,))
 

@@ -52,8 +52,17 @@ def test_the_log_is_asked_for_by_time_level_node_id_and_group(api: FakeApi) -> N
     words = ("--since", "2023-11-14T00:00:00+00:00", "--until", "0s", "--level", "warning")
 
     said = call(
-        *(api.url, "events", *words, "--node", "node1"),
-        *("--id", "1135", "--id", "1177", "--group", "sql01"),
+        api.url,
+        "events",
+        *words,
+        "--node",
+        "node1",
+        "--id",
+        "1135",
+        "--id",
+        "1177",
+        "--group",
+        "sql01",
     )
 
     assert said.code == DONE
@@ -78,8 +87,16 @@ def test_what_is_followed_is_filtered_alike(api: FakeApi) -> None:
     ]
 
     said = call(
-        *(api.url, "events", "--follow", "--json", "--node", "node1"),
-        *("--level", "error", "--id", "1201"),
+        api.url,
+        "events",
+        "--follow",
+        "--json",
+        "--node",
+        "node1",
+        "--level",
+        "error",
+        "--id",
+        "1201",
     )
 
     lines = [json.loads(line) for line in said.out.splitlines() if 'error": {' not in line]

@@ -73,8 +73,21 @@ def test_what_is_chosen_is_asked_for_in_bytes_and_seconds(api: FakeApi) -> None:
 
     said = call(
         api.url,
-        *("estimate", "sql01", "--policy", "clark", "--rate", "118MB/s", "--downtime", "20ms"),
-        *("--window", "10s", "--streams", "2", "--marking", "round", "--json"),
+        "estimate",
+        "sql01",
+        "--policy",
+        "clark",
+        "--rate",
+        "118MB/s",
+        "--downtime",
+        "20ms",
+        "--window",
+        "10s",
+        "--streams",
+        "2",
+        "--marking",
+        "round",
+        "--json",
     )
 
     assert (said.code, said.data, said.err) == (DONE, ESTIMATE, "")

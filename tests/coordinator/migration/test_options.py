@@ -53,7 +53,11 @@ def test_the_properties_of_the_cluster_are_its_defaults() -> None:
 
     usual = options.usual(stage.scene.book)
     assert usual == Travel(
-        *(4, Compress.AUTO, 3, 64 << 20, True),
+        4,
+        Compress.AUTO,
+        3,
+        64 << 20,
+        True,
         rate_bytes_per_s=118 * MB,
         downtime_s=0.02,
         encrypted=True,

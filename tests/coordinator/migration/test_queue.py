@@ -13,9 +13,7 @@ MAIL = VmName("mail01")
 def waits(
     stage: Stage, number: int, vm: VmName, target: NodeName | None, priority: Priority
 ) -> QueuedRow:
-    row = QueuedRow(
-        *(AttemptId(number), vm, target, "2008r2", Verify.OFF, AS_USUAL, priority, 90.0)
-    )
+    row = QueuedRow(AttemptId(number), vm, target, "2008r2", Verify.OFF, AS_USUAL, priority, 90.0)
     stage.put(queued_key(row.id), row.data())
     return row
 

@@ -41,7 +41,12 @@ def answer(order: SampleWrites, **fields: Any) -> WritesForecast:
     """What the node would say to that order."""
     names = order.policies or ("2008r2", "clark")
     told = WritesForecast(
-        *(order.cluster, order.term, order.incarnation, order.request, order.vm, order.epoch),
+        order.cluster,
+        order.term,
+        order.incarnation,
+        order.request,
+        order.vm,
+        order.epoch,
         windows=WINDOWS,
         forecasts=tuple(replace(FORECAST, policy=name) for name in names),
         cost_s=0.01,

@@ -199,8 +199,19 @@ class San:
         use, path = self.use(agent, lun.id), (agent.name, lun.id) not in self.pathless
         key = self.key(agent, lun.id) if use.registered and not use.lost else NO_KEY
         return DiskStatus(
-            *(lun.id, lun.size_bytes, 512, "HVLAB", 2, 2 * path, lun.content, lun.label),
-            *(lun.epoch, key, use.registrations, use.granted, use.lost),
+            lun.id,
+            lun.size_bytes,
+            512,
+            "HVLAB",
+            2,
+            2 * path,
+            lun.content,
+            lun.label,
+            lun.epoch,
+            key,
+            use.registrations,
+            use.granted,
+            use.lost,
         )
 
     def _access(self, agent: Scripted, at: VolumeAt) -> VolumeStatus:

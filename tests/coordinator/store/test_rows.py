@@ -76,7 +76,10 @@ MOVE = StorageMove(
 VM = VmRow(
     VmName("sql01"),
     VmSpec(
-        *(8192, Workload("hotspot", 5, 4096), Fill.FILES, 9),
+        8192,
+        Workload("hotspot", 5, 4096),
+        Fill.FILES,
+        9,
         compatible=True,
         processor=USUAL,
         saved=SavedState(Epoch(3), NODE),
@@ -122,8 +125,14 @@ ATTEMPT = AttemptRow(
     steps=(("S4", 0.5), ("S5", 0.75)),
 )
 QUEUED = QueuedRow(
-    *(AttemptId(4), VmName("sql01"), None, "2008r2", Verify.FULL),
-    *(Travel(2, rate_bytes_per_s=10**6), Priority.LOW, 1.5),
+    AttemptId(4),
+    VmName("sql01"),
+    None,
+    "2008r2",
+    Verify.FULL,
+    Travel(2, rate_bytes_per_s=10**6),
+    Priority.LOW,
+    1.5,
 )
 ROWS: list[Any] = [
     ClusterRow(ClusterId("id"), "name", Timing(0.25, 3, 0.01)),

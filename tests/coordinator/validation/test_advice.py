@@ -21,8 +21,12 @@ def stage_of(topology: Topology) -> Stage:
     metrics, stage = topology.metrics(), Stage("ab")
     networks = tuple(
         Network(
-            *(NetworkName(name), str(one.subnet), ROLE_NUMBERS[topology.role(name)]),
-            *(metrics[name], one.gateway, one.metric is None),
+            NetworkName(name),
+            str(one.subnet),
+            ROLE_NUMBERS[topology.role(name)],
+            metrics[name],
+            one.gateway,
+            one.metric is None,
         )
         for name, one in topology.networks.items()
     )

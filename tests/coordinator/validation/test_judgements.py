@@ -132,7 +132,8 @@ SPOILED: list[tuple[str, Spoil, Verdict, str]] = [
         lambda f: listing(
             f.nodes[0],
             Topic.INTERFACES,
-            *((MGMT, "10.0.1.1/16", "eth0", ""), (CSV, "10.0.2.1/16", "eth1", "")),
+            (MGMT, "10.0.1.1/16", "eth0", ""),
+            (CSV, "10.0.2.1/16", "eth1", ""),
         ),
         *(Verdict.WARNING, "node1 has csv, mgmt in one subnet, 10.0.0.0/16"),
     ),

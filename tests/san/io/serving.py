@@ -36,7 +36,11 @@ async def serving(state: Path, *more: str, size: str = "64MiB") -> AsyncIterator
     """On a free port, ended with the context."""
     words = ("--state-dir", str(state), "--portal", "127.0.0.1:0", "--lun", f"data={size}")
     process = await asyncio.create_subprocess_exec(
-        *(sys.executable, "-m", "san", *words, *more),
+        sys.executable,
+        "-m",
+        "san",
+        *words,
+        *more,
         stdout=asyncio.subprocess.PIPE,
         stderr=asyncio.subprocess.DEVNULL,
     )

@@ -52,7 +52,10 @@ class DiskOfVm:
         if worker.ring is None or self._opened is None or self._is_ending:
             return
         self._server = DiskServer(
-            *(self._vm, worker.ring, worker.asked_fd, worker.command_fd),
+            self._vm,
+            worker.ring,
+            worker.asked_fd,
+            worker.command_fd,
             trouble=self._trouble,
             refused=self._refused,
         )

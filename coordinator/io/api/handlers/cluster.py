@@ -168,7 +168,7 @@ class ClusterOperations:
         body: settings.NetworkBody = call.body
         name = call.names["network"]
         wanted = SetNetwork(
-            *(NetworkName(name), body.role, body.metric, body.auto_metric, body.migration_rate)
+            NetworkName(name), body.role, body.metric, body.auto_metric, body.migration_rate
         )
         reply = await self._asker.ask(wanted, OK)
         return self._one_network(name) if done(reply) else reply

@@ -45,12 +45,21 @@ class ClustersOperations:
 def clusters_routes(do: ClustersOperations) -> tuple[Route, ...]:
     return (
         Route(
-            *("GET", "/clusters", "clusters", "All clusters of this coordinator"),
-            *(list[Cluster], do.all),
+            "GET",
+            "/clusters",
+            "clusters",
+            "All clusters of this coordinator",
+            list[Cluster],
+            do.all,
         ),
         Route(
-            *("POST", "/clusters", "addCluster", "Form a cluster beside those that there are"),
-            *(answers.Status, do.form, HTTPStatus.CREATED),
+            "POST",
+            "/clusters",
+            "addCluster",
+            "Form a cluster beside those that there are",
+            answers.Status,
+            do.form,
+            HTTPStatus.CREATED,
             body=models.FormBody,
             refusals=(HTTPStatus.CONFLICT,),
         ),

@@ -19,9 +19,7 @@ class ForecastOperations:
         body: EstimateBody = call.body
         target = None if body.to is None else NodeName(body.to)
         travel = tuple(choices(body))
-        asked = EstimateVm(
-            *(VmName(call.names["vm"]), target, body.policy or "", travel, body.window)
-        )
+        asked = EstimateVm(VmName(call.names["vm"]), target, body.policy or "", travel, body.window)
         return await self._asker.ask(asked, HTTPStatus.OK)
 
     async def drain(self, call: Call) -> Reply:
@@ -32,14 +30,22 @@ def forecast_routes(do: ForecastOperations) -> tuple[Route, ...]:
     refusals = (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT)
     return (
         Route(
-            *("POST", "/vms/{vm}/estimate", "estimateVm", "Foretell a migration of a running VM"),
-            *(answers.Estimate, do.vm),
+            "POST",
+            "/vms/{vm}/estimate",
+            "estimateVm",
+            "Foretell a migration of a running VM",
+            answers.Estimate,
+            do.vm,
             body=EstimateBody,
             refusals=refusals,
         ),
         Route(
-            *("POST", "/nodes/{node}/estimate", "estimateDrain", "Foretell a drain of a node"),
-            *(answers.DrainEstimate, do.drain),
+            "POST",
+            "/nodes/{node}/estimate",
+            "estimateDrain",
+            "Foretell a drain of a node",
+            answers.DrainEstimate,
+            do.drain,
             refusals=refusals,
         ),
     )

@@ -11,7 +11,9 @@ from protocol.names import NO_VOLUME, NodeName, VmDisk, VmName, VmSpec, VolumeNa
 def wanted(body: CreateBody) -> CreateVm:
     """Without a seed one is drawn."""
     spec = VmSpec(
-        *(body.memory, body.workload, body.fill),
+        body.memory,
+        body.workload,
+        body.fill,
         secrets.randbits(32) if body.seed is None else body.seed,
         switch=body.switch or "",
         compatible=body.compatible,

@@ -115,7 +115,7 @@ class Operations:
         vm = VmName(call.names["vm"])
         target = None if body.to is None else NodeName(body.to)
         reply = await self._asker.ask(
-            MigrateVm(*(vm, target, body.policy, body.verify), tuple(choices(body)), body.priority),
+            MigrateVm(vm, target, body.policy, body.verify, tuple(choices(body)), body.priority),
             HTTPStatus.ACCEPTED,
         )
         record = self._refused(vm, reply)

@@ -69,13 +69,21 @@ def why_routes(do: WhyOperations) -> tuple[Route, ...]:
     absent = (HTTPStatus.NOT_FOUND,)
     return (
         Route(
-            *("GET", "/vms/{vm}/why", "whyVm", "Why a VM is there, or does not run, or did not"),
-            *(Why, do.vm),
+            "GET",
+            "/vms/{vm}/why",
+            "whyVm",
+            "Why a VM is there, or does not run, or did not",
+            Why,
+            do.vm,
             refusals=absent,
         ),
         Route(
-            *("GET", "/attempts/{attempt}/why", "whyAttempt", "Why it took its time, or failed"),
-            *(Why, do.attempt),
+            "GET",
+            "/attempts/{attempt}/why",
+            "whyAttempt",
+            "Why it took its time, or failed",
+            Why,
+            do.attempt,
             refusals=absent,
         ),
     )

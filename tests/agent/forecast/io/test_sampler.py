@@ -37,7 +37,7 @@ WRITER = spec_of(64 << 20, Workload("uniform", 40 * MB, 16 << 20))
 
 def order(longest_s: float = 0.3, vm: VmName = VM, travel: Travel = AS_USUAL) -> SampleWrites:
     asked = messages.SampleWrites(
-        *(ClusterId("c"), Term(1), Incarnation("a"), 7, vm, Epoch(E), (), WAY, longest_s, travel)
+        ClusterId("c"), Term(1), Incarnation("a"), 7, vm, Epoch(E), (), WAY, longest_s, travel
     )
     return SampleWrites(asked, Limits(), BUILT_IN)
 

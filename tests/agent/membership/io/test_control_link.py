@@ -32,7 +32,14 @@ PATIENCE_S = 20.0
 HERE, THERE = "127.88.6.1", "127.88.6.250"
 ENDPOINT = Endpoint(((NetworkName("lan"), HERE),), 1, 2)
 HELLO = Hello(
-    *(NodeName("node1"), Incarnation("a"), None, Term(0), ViewNumber(0), None, ENDPOINT, 4096),
+    NodeName("node1"),
+    Incarnation("a"),
+    None,
+    Term(0),
+    ViewNumber(0),
+    None,
+    ENDPOINT,
+    4096,
     tracker="map",
 )
 
@@ -118,7 +125,11 @@ async def test_words_that_no_coordinator_says_end_the_link() -> None:
         link = await coordinator.link()
         await agent.next()
         beat = Heartbeat(
-            *(ClusterId("c"), NodeName("node2"), Incarnation("b"), NodeName("node1"), 1),
+            ClusterId("c"),
+            NodeName("node2"),
+            Incarnation("b"),
+            NodeName("node1"),
+            1,
             hears=True,
             view=ViewNumber(1),
         )

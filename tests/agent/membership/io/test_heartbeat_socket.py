@@ -71,7 +71,13 @@ async def test_a_peer_that_is_not_there_costs_nothing() -> None:
             here.beats.send(LAN, "127.88.2.9", 9, beat(seq))
         here.beats.send(NetworkName("none"), THERE[LAN], there.beats.port, beat(3))
         answer = HeartbeatAnswer(
-            *(ClusterId("c"), NODE, LIFE, NodeName("node2"), Incarnation("b"), 4, ViewNumber(1)),
+            ClusterId("c"),
+            NODE,
+            LIFE,
+            NodeName("node2"),
+            Incarnation("b"),
+            4,
+            ViewNumber(1),
             votes_index=1,
             support_s=1.25,
         )

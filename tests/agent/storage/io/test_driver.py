@@ -356,7 +356,7 @@ async def test_a_mount_that_is_cut_short_leaves_nothing_that_could_write_later(
     await a.heard(say.DiskReleased, 1)
     slow = b.lun.stalled = asyncio.Event()
     b.tell(
-        say.OwnDisk(*(CLUSTER, TERM, b.me, DISK, Epoch(2), DiskRole.CSV, VOLUME, VolumeMode.DIRECT))
+        say.OwnDisk(CLUSTER, TERM, b.me, DISK, Epoch(2), DiskRole.CSV, VOLUME, VolumeMode.DIRECT)
     )
     for _ in range(50):
         await asyncio.sleep(0)

@@ -24,8 +24,14 @@ class Private(Ground):
         owner.said = [said for said in owner.said if not isinstance(said, say.DiskOwned)]
         owner.tell(
             say.OwnDisk(
-                *(CLUSTER, TERM, owner.me, self.disk, Epoch(self.epoch)),
-                *(DiskRole.VM, VOLUME, self.mode),
+                CLUSTER,
+                TERM,
+                owner.me,
+                self.disk,
+                Epoch(self.epoch),
+                DiskRole.VM,
+                VOLUME,
+                self.mode,
             )
         )
         done = await owner.heard(say.DiskOwned, self.epoch)
@@ -39,8 +45,16 @@ class Private(Ground):
             owner = node.member if node is self.owner else None
             node.tell(
                 say.VolumeAt(
-                    *(CLUSTER, TERM, node.me, self.disk, VOLUME, "", Epoch(self.epoch)),
-                    *(owner, self.mode, (CSV, OTHER)),
+                    CLUSTER,
+                    TERM,
+                    node.me,
+                    self.disk,
+                    VOLUME,
+                    "",
+                    Epoch(self.epoch),
+                    owner,
+                    self.mode,
+                    (CSV, OTHER),
                 )
             )
 

@@ -360,8 +360,15 @@ def test_the_disk_moves_no_more_once_the_attempt_is_decided() -> None:
 
     source.say(
         Progress(
-            *(source.known, source.term, source.incarnation),
-            *(FIRST, Step.STORAGE, VolumeName("management"), 1000, 1000, None),  # type: ignore[arg-type]
+            source.known,
+            source.term,
+            source.incarnation,
+            FIRST,
+            Step.STORAGE,
+            VolumeName("management"),
+            1000,
+            1000,
+            None,  # type: ignore[arg-type]
         )
     )
     world.drain()

@@ -44,7 +44,13 @@ def storing(name: str) -> ScriptedAgent:
     def report(cluster: ClusterId) -> DiskReport:
         key = registration_key(cluster, agent.incarnation, 1) if used["registered"] else b""
         status = DiskStatus(
-            *(DiskId(DISK), 1 << 30, 512, "HVLAB", 2, 2, DiskContent.BLANK),
+            DiskId(DISK),
+            1 << 30,
+            512,
+            "HVLAB",
+            2,
+            2,
+            DiskContent.BLANK,
             key=key,  # type: ignore[arg-type]
             registrations=used["registered"],
             granted=used["granted"],
