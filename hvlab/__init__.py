@@ -8,7 +8,8 @@ async with Lab(nodes=3) as lab:
     assert (await lab.migrate("sql01", to="node2")).outcome == "completed"
 ```
 
-With pytest the fixtures `lab` and `cluster` are there by themselves: docs/how-to/testing-your-cluster.md.
+With pytest the fixtures `lab` and `cluster` are there by themselves:
+docs/how-to/testing-your-cluster.md.
 """
 
 from hvlab.errors import Inconclusive, LabError, NotSeen, Refused, Unreachable

@@ -12,7 +12,9 @@ class LabError(Exception):
     def __init__(self, sentence: str, code: str = "") -> None:
         super().__init__(sentence)
         self.code = code
-        """A stable word for scripts, such as `node-busy`; docs/reference/api.md has those of the cluster."""
+        """A stable word for scripts, such as `node-busy`; docs/reference/api.md has those of the
+        cluster.
+        """
 
 
 class Refused(LabError):

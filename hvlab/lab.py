@@ -163,7 +163,8 @@ class Lab:
         within_s: float = WITHIN_S,
         **more: Any,
     ) -> Vm:
-        """A new VM, once it is online. `more` are further fields of `POST /vms` in docs/reference/api.md.
+        """A new VM, once it is online. `more` are further fields of `POST /vms` in
+        docs/reference/api.md.
 
         ```python
         vm = await lab.create_vm("sql01", "64MiB", workload="hotspot:rate=50MB/s,set=16MiB")

@@ -2,9 +2,9 @@
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection
+from collections.abc import AsyncIterator, Callable, Collection
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 from cli.errors import Declined
 from cli.io.client import Client
@@ -17,11 +17,11 @@ from lab.errors import LabError
 from lab.fabric.layout import Fabric, Ports
 from lab.fabric.loopback import Loopback
 from lab.home import Home, LabRecord
+from lab.polling import until
 from lab.process.interrupts import uninterrupted
 from lab.topology.topology import Topology, parse_topology
 
 Data = dict[str, Any]
-Found = TypeVar("Found")
 
 ANY_PORT = Loopback(Ports.any())
 LOOK_EVERY_S = 0.02
@@ -159,21 +159,6 @@ class Cluster:
     async def events(self) -> list[Data]:
         rows: list[Data] = await self.api.get("/log", after=0, limit=1000)
         return rows
-
-
-async def until(
-    trouble: str,
-    look: Callable[[], Awaitable[Found | None]],
-    within_s: float = PATIENCE_S,
-    every_s: float = LOOK_EVERY_S,
-) -> Found:
-    """What `look` finds, looking again and again; LabError names the trouble if it takes long."""
-    give_up_at = asyncio.get_running_loop().time() + within_s
-    while (found := await look()) is None:
-        if asyncio.get_running_loop().time() >= give_up_at:
-            raise LabError(f"{trouble} within {within_s:g} s")
-        await asyncio.sleep(every_s)
-    return found
 
 
 async def again_and_again(look: Callable[[], None], seconds: float) -> None:

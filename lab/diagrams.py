@@ -1,4 +1,5 @@
-"""The pictures of docs/concepts/architecture.md, printed from the code: `python -m lab.diagrams [FILE]`.
+"""The pictures of docs/concepts/architecture.md, printed from the code: `python -m lab.diagrams
+[FILE]`.
 
 Without a file it prints them all. With one it renews, in that file, what stands between a line
 `<!-- printed: NAME -->` and the line `<!-- end -->`.

@@ -182,6 +182,29 @@ class Step(enum.Enum):
     ANNOUNCE = "S13"
     PULL = "S14"
 
+    @property
+    def description(self) -> str:
+        """What happens in this step. People read this; the number is for triggers and records."""
+        return _STEP_DESCRIPTIONS[self]
+
+
+_STEP_DESCRIPTIONS = {
+    Step.REQUEST: "requesting the migration",
+    Step.ADMISSION: "checking admission",
+    Step.RESERVE: "reserving memory on the target",
+    Step.CONNECT: "connecting to the target",
+    Step.FIRST_ROUND: "copying memory",
+    Step.ROUND: "copying dirty pages",
+    Step.STOP_DECISION: "preparing the switchover",
+    Step.PAUSE: "pausing the guest",
+    Step.LAST_PAGES: "copying the last pages",
+    Step.STORAGE: "handing over storage",
+    Step.COMMIT: "committing",
+    Step.RESUME: "resuming the guest",
+    Step.ANNOUNCE: "announcing the VM on the network",
+    Step.PULL: "fetching missing pages",
+}
+
 
 @dataclass(frozen=True, slots=True)
 class Workload:

@@ -1,9 +1,9 @@
 """Sizes, rates and workloads as people write them, such as `1GiB` and `hotspot:rate=50MB/s`."""
 
 import re
-from fractions import Fraction
 
 from protocol.names import VmSpec, Workload
+from protocol.units import BYTES_MAX, exact_size, parse_rate, parse_size
 
 DISK_WORKLOADS = ("ledger", "database")
 """Whose guests need a disk."""
@@ -23,54 +23,6 @@ LOG_PLACES = 64
 
 _BLOCKS = {"ledger": ("entry", 512), "database": ("page", 4096)}
 _BLOCK_BYTES_MAX = 64 * 1024
-
-SIZE_PATTERN = r"(-?[0-9]{1,20}(?:\.[0-9]{1,9})?) ?([A-Za-z]*)"
-BYTES_MAX = 2**63 - 1
-
-_UNITS = {
-    "": 1,
-    "B": 1,
-    "kB": 10**3,
-    "KB": 10**3,
-    "MB": 10**6,
-    "GB": 10**9,
-    "TB": 10**12,
-    "KiB": 2**10,
-    "MiB": 2**20,
-    "GiB": 2**30,
-    "TiB": 2**40,
-}
-
-
-def parse_size(text: str) -> int:
-    """The bytes that `1GiB`, `50MB` or `4096` name; ValueError says what would be right."""
-    match = re.fullmatch(SIZE_PATTERN, text.strip())
-    if match is None or match[2] not in _UNITS:
-        raise ValueError(f"{text!r} is no size: write it like 1GiB, 512MiB, 50MB or 4096 (bytes)")
-    size = Fraction(match[1]) * _UNITS[match[2]]
-    if match[1].startswith("-"):
-        raise ValueError(f"{text!r} is below zero: a size is zero or more bytes")
-    if size.denominator != 1:
-        raise ValueError(f"{text!r} is not a whole number of bytes: choose a size that is")
-    if size > BYTES_MAX:
-        raise ValueError(f"{text!r} is more than {BYTES_MAX} bytes: choose a smaller size")
-    return int(size)
-
-
-def parse_rate(text: str) -> int:
-    """The bytes per second that `50MB/s` or, for short, `50MB` names."""
-    try:
-        return parse_size(text.strip().removesuffix("/s"))
-    except ValueError as exc:
-        raise ValueError(f"{text!r} is no rate ({exc}): write it like 50MB/s or 64MiB/s") from exc
-
-
-def parse_seconds(text: str) -> float:
-    """The seconds that `20ms` or `1.5s` name."""
-    match = re.fullmatch(r"([0-9]{1,9}(?:\.[0-9]{1,9})?) ?(ms|s)", text.strip())
-    if match is None:
-        raise ValueError(f"{text!r} is no time: write it like 20ms or 1.5s")
-    return float(match[1]) * (0.001 if match[2] == "ms" else 1.0)
 
 
 def parse_workload(text: str) -> Workload:
@@ -162,25 +114,17 @@ def why_no_disk(workload: Workload, disks_bytes: tuple[int, ...]) -> str | None:
     return None
 
 
-def format_size(size_bytes: int) -> str:
-    """The shortest text that `parse_size` reads back as exactly `size_bytes`."""
-    for unit in ("TiB", "GiB", "TB", "MiB", "GB", "MB", "KiB", "kB"):
-        if size_bytes and size_bytes % _UNITS[unit] == 0:
-            return f"{size_bytes // _UNITS[unit]}{unit}"
-    return str(size_bytes)
-
-
 def format_workload(workload: Workload) -> str:
     """The text that `parse_workload` reads back as `workload`; defaults are left out."""
     settings, block = [], block_bytes(workload)
     if rate := workload.rate_bytes_per_s:
         in_blocks = block and rate % block == 0
-        plain = format_size(rate) + ("B" if block and format_size(rate).isdecimal() else "")
+        plain = exact_size(rate) + ("B" if block and exact_size(rate).isdecimal() else "")
         settings.append(f"rate={rate // block if in_blocks else plain}/s")
     if workload.set_bytes:
-        settings.append(f"set={format_size(workload.set_bytes)}")
+        settings.append(f"set={exact_size(workload.set_bytes)}")
     if workload.block_bytes:
-        settings.append(f"{_BLOCKS[workload.name][0]}={format_size(workload.block_bytes)}")
+        settings.append(f"{_BLOCKS[workload.name][0]}={exact_size(workload.block_bytes)}")
     return ":".join([workload.name, *([",".join(settings)] if settings else [])])
 
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import structlog
 
 from protocol.errors import ClusterError
-from protocol.workload import parse_size
+from protocol.units import parse_size
 from san.config import TARGET_NAME
 
 EXAMPLES = """examples:

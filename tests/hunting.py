@@ -1,7 +1,8 @@
 """Looks for a story that shows a mutant: scenarios, cells of the matrix, seeds, seeds of shared
 storage and of rare orders, in turn, as somebody would who does not know what is broken.
 
-    python -m tests.hunting             all mutants, a row of the table in docs/concepts/simulation.md each
+    python -m tests.hunting             all mutants, a row of the table in
+    docs/concepts/simulation.md each
     python -m tests.hunting NAME...     those alone
 """
 

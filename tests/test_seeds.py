@@ -15,7 +15,7 @@ from lab.simulation.runners.seeds import LONG_LIVES, Report, play, play_all
 ROOT = Path(__file__).parent.parent
 PRINT_FINGERPRINT = """
 import sys
-from lab.simulation.seeds import play
+from lab.simulation.runners.seeds import play
 print(play(int(sys.argv[1])).fingerprint)
 """
 SEEDS = range(LONG_LIVES, LONG_LIVES + 500)

@@ -17,8 +17,9 @@ be told for ever. It never jumps. Whoever is forked after `follow` goes by the s
 
 import mmap
 import struct
-import time
 from pathlib import Path
+
+from protocol.io import clock as machine_clock
 
 _LINE = struct.Struct("qqd")
 _PAGE_BYTES = 4096
@@ -38,7 +39,7 @@ class ClockPage:
     def create(cls, path: Path, rate: float) -> "ClockPage":
         """For a node that has not begun: it shows what this machine's does, and runs at `rate`."""
         path.write_bytes(bytes(_PAGE_BYTES))
-        made, now_ns = cls(path, is_turned=True), time.clock_gettime_ns(time.CLOCK_BOOTTIME)
+        made, now_ns = cls(path, is_turned=True), machine_clock.boottime_ns()
         made._add(now_ns, now_ns, rate)
         return made
 
@@ -67,7 +68,7 @@ class ClockPage:
         """From now on it runs at another rate. ValueError if it was turned too often."""
         if self.lines == LINES_MAX:
             raise ValueError(f"a clock can be turned {LINES_MAX - 1} times, and this one was")
-        now_ns = time.clock_gettime_ns(time.CLOCK_BOOTTIME)
+        now_ns = machine_clock.boottime_ns()
         self._add(now_ns, self.shown_ns(now_ns), rate)
 
     def close(self) -> None:
@@ -94,7 +95,7 @@ def follow(path: Path) -> None:
 
 def boottime_ns() -> int:
     """Nanoseconds since boot, suspended ones included: the clock of leases."""
-    now_ns = time.clock_gettime_ns(time.CLOCK_BOOTTIME)
+    now_ns = machine_clock.boottime_ns()
     return now_ns if _followed is None else _followed.shown_ns(now_ns)
 
 

@@ -5,15 +5,8 @@ enough.
 from dataclasses import dataclass
 from typing import ClassVar
 
-from agent.policies.interface import (
-    Another,
-    Decision,
-    Policy,
-    PostCopy,
-    Seen,
-    Stop,
-    milliseconds,
-)
+from agent.policies.interface import Another, Decision, Policy, PostCopy, Seen, Stop
+from protocol.units import format_ms
 
 
 def short_enough(seen: Seen, downtime_s: float) -> Stop | None:
@@ -22,13 +15,13 @@ def short_enough(seen: Seen, downtime_s: float) -> Stop | None:
         return None
     left = seen.left_pages
     copying_s = seen.copying_s(downtime_s)
-    return Stop(f"The {left} pages that are left travel within {milliseconds(copying_s)}.")
+    return Stop(f"The {left} pages that are left travel within {format_ms(copying_s)}.")
 
 
 def too_long(seen: Seen, downtime_s: float) -> str:
     copying_s = seen.copying_s(downtime_s)
     fit = seen.pages_in(copying_s)
-    return f"{seen.left_pages} pages are left, of which {fit} travel in {milliseconds(copying_s)}."
+    return f"{seen.left_pages} pages are left, of which {fit} travel in {format_ms(copying_s)}."
 
 
 @dataclass(frozen=True)

@@ -5,7 +5,8 @@ one before, so that a calm guest's migration leaves the wire to others.
 from dataclasses import dataclass
 from typing import ClassVar
 
-from agent.policies.interface import Another, Decision, Policy, Seen, Stop, per_s
+from agent.policies.interface import Another, Decision, Policy, Seen, Stop
+from protocol.units import format_rate
 
 _BYTES_PER_S_IN_MBIT = 125_000.0
 
@@ -42,7 +43,7 @@ class Clark(Policy):
 
     def first(self, seen: Seen) -> Another:
         rate = min(self.low_bytes_per_s, self._high(seen))
-        return Another(f"All pages travel once, at {per_s(rate)}.", rate)
+        return Another(f"All pages travel once, at {format_rate(rate)}.", rate)
 
     def decide(self, seen: Seen) -> Decision:
         if seen.left_bytes <= self.enough_bytes:
@@ -50,8 +51,8 @@ class Clark(Policy):
         wanted, high = seen.dirty_bytes_per_s + self.delta_bytes_per_s, self._high(seen)
         if wanted > high:
             return Stop(
-                f"The guest wrote {per_s(seen.dirty_bytes_per_s)}, and the next round would need"
-                f" more than {per_s(high)}."
+                f"The guest wrote {format_rate(seen.dirty_bytes_per_s)}, and the next round would "
+                f"need more than {format_rate(high)}."
             )
         rate = min(max(wanted, self.low_bytes_per_s), high)
-        return Another(f"The guest wrote {per_s(seen.dirty_bytes_per_s)}.", rate)
+        return Another(f"The guest wrote {format_rate(seen.dirty_bytes_per_s)}.", rate)

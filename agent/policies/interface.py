@@ -157,12 +157,3 @@ def travelled(record: RoundRecord) -> int:
 
 def pages_per_s(record: RoundRecord) -> float:
     return travelled(record) / max(record.seconds, 1e-6)
-
-
-def milliseconds(seconds: float) -> str:
-    return f"{seconds * 1000:.0f} ms"
-
-
-def per_s(rate_bytes_per_s: float) -> str:
-    """A rate as people read it."""
-    return f"{rate_bytes_per_s / 1e6:.1f} MB/s"

@@ -4,7 +4,8 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from agent.policies.basic import short_enough, too_long
-from agent.policies.interface import Another, Decision, Policy, Seen, milliseconds
+from agent.policies.interface import Another, Decision, Policy, Seen
+from protocol.units import format_ms
 
 
 @dataclass(frozen=True)
@@ -30,7 +31,7 @@ class Ramp(Policy):
             return stop
         if step == 1:
             return Another(too_long(seen, target_s))
-        grown = f"The target has grown to {milliseconds(target_s)}, since nothing shrinks."
+        grown = f"The target has grown to {format_ms(target_s)}, since nothing shrinks."
         return Another(f"{too_long(seen, target_s)} {grown}")
 
     def step(self, seen: Seen) -> int:

@@ -1,9 +1,9 @@
 """The node's part in shared storage: what the coordinator orders about disks and volumes, under
 which keys and epochs it is obeyed, and what is reported.
 
-Whose orders count was looked at before (`agent.membership.authority`). Here it is kept what this life has
-promised: never to own a disk again under an epoch that it gave up, never to use a key again that it
-gave up, and never to register again with a disk that it lost.
+Whose orders count was looked at before (`agent.membership.authority`). Here it is kept what this
+life has promised: never to own a disk again under an epoch that it gave up, never to use a key
+again that it gave up, and never to register again with a disk that it lost.
 """
 
 from collections.abc import Iterable

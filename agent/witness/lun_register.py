@@ -4,7 +4,8 @@ under (WRITE EXCLUSIVE), in steps of one SCSI command each.
 A step is a command that is yielded and what the disk said to it, which is sent back in. Why no two
 write the same version: from the first hold on the disk is never without a holder, since nobody
 releases it, and the disk takes a write from its holder alone. Who holds it all the while between
-its look and its write has seen the newest version. (docs/concepts/protocol.md, on a disk of the SAN.)
+its look and its write has seen the newest version. (docs/concepts/protocol.md, on a disk of the
+SAN.)
 """
 
 import enum

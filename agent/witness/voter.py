@@ -1,10 +1,10 @@
 """One node's dealings with the witness: it looks, takes, renews and releases, and knows until when
 it may use the vote that it carries.
 
-Everything rests on two sums (docs/concepts/protocol.md, the witness). A holder uses the vote until H after
-it *began* its last successful renewal, less the drift. Who wants the witness of a silent holder
-waits H, with the allowance for drift, after it has *seen* that renewal. So no two nodes use the
-vote at the same time.
+Everything rests on two sums (docs/concepts/protocol.md, the witness). A holder uses the vote until
+H after it *began* its last successful renewal, less the drift. Who wants the witness of a silent
+holder waits H, with the allowance for drift, after it has *seen* that renewal. So no two nodes use
+the vote at the same time.
 """
 
 from agent.actions import ReadWitness, WriteWitness

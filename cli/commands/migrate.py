@@ -13,7 +13,7 @@ from cli.session import ApiUrl, Call, Data, Json, Lab, Session, desk_of, example
 from cli.waiting import follow
 from protocol.migration_options import STREAMS_MAX, ZSTD_LEVELS, Compress, Marking
 from protocol.names import Priority, Verify
-from protocol.workload import parse_rate, parse_seconds, parse_size
+from protocol.units import parse_rate, parse_seconds, parse_size
 
 Streams = Annotated[
     int | None,

@@ -8,7 +8,7 @@ from cli.errors import DONE, BadWords
 from cli.paths import path
 from cli.render import cluster
 from cli.session import ApiUrl, Call, Json, Lab, Session, desk_of, examples
-from protocol.workload import parse_rate
+from protocol.units import parse_rate
 
 Name = Annotated[str, typer.Argument(metavar="NETWORK", help="The network.")]
 ROLES = (0, 1, 3)

@@ -12,7 +12,7 @@ from cli.paths import path
 from cli.render import cluster, quorum
 from cli.session import ApiUrl, Call, Data, Json, Lab, NoWait, Session, desk_of, examples
 from cli.waiting import until_node
-from protocol.workload import parse_rate
+from protocol.units import parse_rate
 
 ALREADY = {"stop": "node-stopped", "start": "node-not-stopped"}
 

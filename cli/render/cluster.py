@@ -6,9 +6,8 @@ from typing import Any
 import rich.table
 
 from cli.render.tables import ROLES, Row, heading, processor, table, text
-from cli.render.units import mib
 from cli.session import Renderables
-from protocol.workload import format_size
+from protocol.units import exact_size, format_size
 
 UNLIMITED = 2**32 - 1
 """How the field writes 'no limit' and 'as its type has it'."""
@@ -74,7 +73,8 @@ def nodes(rows: Iterable[Row]) -> rich.table.Table:
             row["state"] + (", stopped" if row.get("stopped") else ""),
             text(row.get("weight")),
             text(row["votes"]),
-            f"{mib(row.get('memory_free_bytes'))} of {mib(row.get('memory_bytes'))}",
+            f"{format_size(row.get('memory_free_bytes'))} of "
+            f"{format_size(row.get('memory_bytes'))}",
             text(row.get("vms")),
         ]
         for row in rows
@@ -91,7 +91,7 @@ def node(row: Row) -> Renderables:
         ("weight", text(row.get("weight"))),
         ("votes", text(row["votes"])),
         ("lease", "-" if lease is None else f"{lease:.1f} s"),
-        ("memory", mib(row.get("memory_bytes"))),
+        ("memory", format_size(row.get("memory_bytes"))),
         ("memory free", free(row)),
         *((name, has) for name, has in processor(row)),
         ("VMs", text(row.get("vms"))),
@@ -110,8 +110,8 @@ def node(row: Row) -> Renderables:
 def free(row: Row) -> str:
     """What VMs may still have; images of VMs that left give way to them."""
     kept = row.get("memory_kept_bytes")
-    of_it = f", {mib(kept)} of it kept images" if kept else ""
-    return f"{mib(row.get('memory_free_bytes'))}{of_it}"
+    of_it = f", {format_size(kept)} of it kept images" if kept else ""
+    return f"{format_size(row.get('memory_free_bytes'))}{of_it}"
 
 
 def role(row: Row) -> str:
@@ -124,7 +124,7 @@ def metric(row: Row) -> str:
 
 def limit(row: Row) -> str:
     rate = row.get("migration_rate_bytes_per_s")
-    return f"at most {format_size(rate)}/s" if rate else "no limit"
+    return f"at most {exact_size(rate)}/s" if rate else "no limit"
 
 
 def networks(rows: Iterable[Row]) -> rich.table.Table:

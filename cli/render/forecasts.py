@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from cli.render.tables import table, text
-from cli.render.units import count, mib, mib_per_s, ms, seconds
 from cli.session import Renderables
+from protocol.units import format_count, format_duration, format_ms, format_rate, format_size
 
 Row = Mapping[str, Any]
 
@@ -15,7 +15,10 @@ BOUND = "Brackets hold what it may come to, for what was seen of the guest and o
 def estimate(data: Row) -> Renderables:
     """The guest's curve, and what each policy would make of a migration."""
     wire = data["wire_bytes_per_s"]
-    speed = f"{mib_per_s(wire['likely'])} ({mib_per_s(wire['least'])} to {mib_per_s(wire['most'])})"
+    speed = (
+        f"{format_rate(wire['likely'])} ({format_rate(wire['least'])} to "
+        f"{format_rate(wire['most'])})"
+    )
     lines = [
         f"{data['vm']} from {data['source']} to {text(data['target'])}",
         f"Wire: {speed}, from {data['basis']}.",
@@ -35,10 +38,10 @@ def _ending(row: Row) -> str:
 def curve(points: list[Row]) -> Any:
     rows = [
         [
-            ms(point["seconds"]),
-            mib(point["bytes"]),
-            f"{mib(point['least_bytes'])} to {mib(point['most_bytes'])}",
-            mib_per_s(point["bytes"] / point["seconds"]),
+            format_ms(point["seconds"]),
+            format_size(point["bytes"]),
+            f"{format_size(point['least_bytes'])} to {format_size(point['most_bytes'])}",
+            format_rate(point["bytes"] / point["seconds"]),
         ]
         for point in points
     ]
@@ -50,10 +53,10 @@ def policies(rows: list[Row]) -> Any:
     cells = [
         [
             str(row["policy"]),
-            _in_cell(row["rounds"], count),
-            _in_cell(row["wire_bytes"], mib),
-            _in_cell(row["total_s"], seconds),
-            _in_cell(row["blackout_s"], ms),
+            _in_cell(row["rounds"], format_count),
+            _in_cell(row["wire_bytes"], format_size),
+            _in_cell(row["total_s"], format_duration),
+            _in_cell(row["blackout_s"], format_ms),
         ]
         for row in rows
     ]
@@ -75,8 +78,8 @@ def drain(data: Row) -> Renderables:
     rows = [
         [
             *(str(place), str(row["vm"]), str(row["target"])),
-            _in_cell(row["total_s"], seconds),
-            _in_cell(row["blackout_s"], ms),
+            _in_cell(row["total_s"], format_duration),
+            _in_cell(row["blackout_s"], format_ms),
         ]
         for place, row in enumerate(data["vms"], start=1)
     ]
@@ -85,7 +88,7 @@ def drain(data: Row) -> Renderables:
     parts: list[Any] = [table(title, headings, rows)] if rows else [f"{title}: nothing has to move"]
     parts += [f"{row['vm']} stays: {row['reason']}" for row in data["stay"]]
     if rows:
-        parts.append(f"All of it: {_figure(data['total_s'], seconds)}.")
+        parts.append(f"All of it: {_figure(data['total_s'], format_duration)}.")
     return parts
 
 
@@ -94,8 +97,8 @@ def score(data: Row, took_s: float) -> str:
     total = data["total_s"]
     off = (took_s - total["likely"]) / max(took_s, 1e-9)
     inside = "within" if total["least"] <= took_s <= total["most"] else "outside"
-    bounds = f"{seconds(total['least'])} to {seconds(total['most'])}"
+    bounds = f"{format_duration(total['least'])} to {format_duration(total['most'])}"
     return (
-        f"Foretold {seconds(total['likely'])}, took {seconds(took_s)} ({off:+.0%}; {inside}"
-        f" {bounds})."
+        f"Foretold {format_duration(total['likely'])}, took {format_duration(took_s)} "
+        f"({off:+.0%}; {inside} {bounds})."
     )

@@ -7,8 +7,8 @@ from typing import Any, Self
 import rich.console
 import rich.progress
 
-from cli.render.units import mib, mib_per_s
 from protocol.names import PAGE_BYTES, Step
+from protocol.units import format_rate, format_size
 
 STEPS = {
     Step.REQUEST: "checking",
@@ -80,9 +80,9 @@ def sentence(attempt: Mapping[str, Any]) -> str:
         doing = f"{step} round {live['round']}"
     words = [doing]
     if sent := sent_bytes(attempt):
-        words.append(mib(sent))
+        words.append(format_size(sent))
     if rate := rate_bytes_per_s(attempt):
-        words.append(mib_per_s(rate))
+        words.append(format_rate(rate))
     return ", ".join(words)
 
 

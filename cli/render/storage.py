@@ -7,8 +7,8 @@ import rich.table
 
 from cli.render.cluster import fields
 from cli.render.tables import Row, table, text
-from cli.render.units import mib
 from cli.session import Renderables
+from protocol.units import format_size
 
 
 def disks(rows: Iterable[Row]) -> rich.table.Table:
@@ -19,7 +19,7 @@ def disks(rows: Iterable[Row]) -> rich.table.Table:
             text(row["role"]),
             text(row["owner"]),
             text(row["volume"]),
-            mib(row["size_bytes"]),
+            format_size(row["size_bytes"]),
             row["content"],
             text(row["id"]),
         ]
@@ -41,7 +41,7 @@ def disk(row: Row) -> Renderables:
         ("role", text(row["role"])),
         ("owner", text(row["owner"])),
         ("epoch", text(row["epoch"])),
-        ("size", mib(row["size_bytes"])),
+        ("size", format_size(row["size_bytes"])),
         ("content", text(row["content"])),
         ("volume", text(row["volume"])),
         ("registered", text(row["registered"])),
@@ -64,8 +64,8 @@ def volumes(rows: Iterable[Row]) -> rich.table.Table:
             text(row["owner"]),
             text(row["path"]),
             text(row["disk"]),
-            mib(row["size_bytes"]),
-            mib(row["free_bytes"]),
+            format_size(row["size_bytes"]),
+            format_size(row["free_bytes"]),
             text(row["vms"]),
         ]
         for row in rows
@@ -81,8 +81,8 @@ def volume(row: Row) -> Renderables:
         ("path", text(row["path"])),
         ("disk", f"{text(row['disk'])} ({text(row['disk_id'])})"),
         ("epoch", text(row["epoch"])),
-        ("size", mib(row["size_bytes"])),
-        ("free", mib(row["free_bytes"])),
+        ("size", format_size(row["size_bytes"])),
+        ("free", format_size(row["free_bytes"])),
         ("VMs", text(row["vms"])),
         ("being removed", text(row.get("being_removed"))),
         ("moving to", text(row["moving_to"])),

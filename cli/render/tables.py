@@ -7,9 +7,17 @@ import rich.box
 import rich.markup
 import rich.table
 
-from cli.render.units import MIB, count, mib, mib_per_s, ms, seconds
 from cli.session import Renderables
 from protocol.names import PAGE_BYTES
+from protocol.units import (
+    MB,
+    MIB,
+    format_count,
+    format_duration,
+    format_ms,
+    format_rate,
+    format_size,
+)
 
 Row = Mapping[str, Any]
 
@@ -111,10 +119,10 @@ def vms(rows: Iterable[Row]) -> rich.table.Table:
     cells = [
         [
             *_cells(row, "name", "state", "node", "epoch"),
-            mib(row.get("memory_bytes")),
+            format_size(row.get("memory_bytes")),
             text(row.get("workload")),
-            count(row.get("steps")),
-            mib_per_s(row.get("dirty_bytes_per_s")),
+            format_count(row.get("steps")),
+            format_rate(row.get("dirty_bytes_per_s")),
         ]
         for row in rows
     ]
@@ -128,14 +136,14 @@ def vm(row: Row) -> rich.table.Table:
         ["state", text(row.get("state")) + (" (saved)" if row.get("saved") else "")],
         ["node", text(row.get("node"))],
         ["epoch", text(row.get("epoch"))],
-        ["memory", mib(row.get("memory_bytes"))],
+        ["memory", format_size(row.get("memory_bytes"))],
         ["workload", text(row.get("workload"))],
         ["compatible", "yes" if row.get("compatible") else "no"],
         *processor(row),
         *([["address", text(row["address"])]] if row.get("address") else []),
         *([["clients", "proxied"]] if row.get("proxied") else []),
-        ["guest's steps", count(row.get("steps"))],
-        ["dirtied", mib_per_s(row.get("dirty_bytes_per_s"))],
+        ["guest's steps", format_count(row.get("steps"))],
+        ["dirtied", format_rate(row.get("dirty_bytes_per_s"))],
         ["migration", text(row.get("attempt"))],
     ]
     return table(str(row["name"]), ("field", "value"), rows)
@@ -155,25 +163,25 @@ def rounds(rows: Iterable[Row]) -> rich.table.Table:
     cells = [
         [
             text(row["round"]),
-            count(row["pages"]),
-            count(row["zero_pages"]),
+            format_count(row["pages"]),
+            format_count(row["zero_pages"]),
             f"{row['wire_bytes'] / MIB:,.1f}",
             f"{row['seconds'] * 1000:,.1f}",
-            _mib_per_s(row["pages"], row["seconds"]),
-            count(row["dirty_pages_at_end"]),
-            _mib_per_s(row["dirty_pages_at_end"], row["seconds"]),
+            _mb_per_s(row["pages"], row["seconds"]),
+            format_count(row["dirty_pages_at_end"]),
+            _mb_per_s(row["dirty_pages_at_end"], row["seconds"]),
         ]
         for row in rows
     ]
     headings = (
         *(">round", ">pages", ">zero pages", ">MiB sent"),
-        *(">ms", ">MiB/s", ">dirtied pages", ">dirtied MiB/s"),
+        *(">ms", ">MB/s", ">dirtied pages", ">dirtied MB/s"),
     )
     return table("Rounds", headings, cells)
 
 
-def _mib_per_s(pages: int, seconds: float) -> str:
-    return f"{pages * PAGE_BYTES / seconds / MIB:,.0f}" if seconds else "-"
+def _mb_per_s(pages: int, seconds: float) -> str:
+    return f"{pages * PAGE_BYTES / seconds / MB:,.0f}" if seconds else "-"
 
 
 def blackout(record: Row) -> str:
@@ -182,10 +190,10 @@ def blackout(record: Row) -> str:
     if not parts:
         return "Blackout: none, the guest was not stopped."
     total = record["blackout_s"]
-    split = " + ".join(f"{name} {ms(seconds)}" for name, seconds in parts.items())
+    split = " + ".join(f"{name} {format_ms(seconds)}" for name, seconds in parts.items())
     if total is None:
         return f"Blackout: not known as a whole; of it {split}"
-    return f"Blackout: {ms(total)} = {split}"
+    return f"Blackout: {format_ms(total)} = {split}"
 
 
 def cut(row: Row) -> str:
@@ -193,7 +201,7 @@ def cut(row: Row) -> str:
     times = "once" if row["resumed"] == 1 else f"{row['resumed']} times"
     return (
         f"Round {row['round']}: the connection broke {times}, and it went on over "
-        f"{text(row['resumed_over'])} after {ms(row['stood_s'])}; the guest ran on."
+        f"{text(row['resumed_over'])} after {format_ms(row['stood_s'])}; the guest ran on."
     )
 
 
@@ -210,7 +218,7 @@ def verdict(record: Row) -> str:
         f"Migration {text(record.get('attempt'))} of {record['vm']} from {text(record['source'])} "
         f"to {text(record['target'])}: {text(record.get('outcome'))}"
     )
-    took = "" if record.get("total_s") is None else f" in {ms(record['total_s'])}"
+    took = "" if record.get("total_s") is None else f" in {format_ms(record['total_s'])}"
     reason = f" ({record['reason'].rstrip('.')})" if record.get("reason") else ""
     return f"{head}{took}{reason}."
 
@@ -221,7 +229,7 @@ def record(row: Row) -> Renderables:
     if row.get("rounds"):
         parts.append(rounds(row["rounds"]))
     if row.get("outcome") == "completed":
-        goodput, wire = mib_per_s(row["goodput_bytes_per_s"]), mib(row["wire_bytes"])
+        goodput, wire = format_rate(row["goodput_bytes_per_s"]), format_size(row["wire_bytes"])
         parts += [
             blackout(row),
             f"Throughput: {goodput} of guest memory, {wire} on network {text(row['network'])}",
@@ -232,9 +240,9 @@ def record(row: Row) -> Renderables:
     parts += [cut(one) for one in row.get("rounds") or () if one.get("resumed")]
     parts += foretold(row)
     if row.get("queued_s"):
-        parts.append(f"Waited {ms(row['queued_s'])} for its turn.")
+        parts.append(f"Waited {format_ms(row['queued_s'])} for its turn.")
     if row.get("waited_s"):
-        parts.append(f"Waited {ms(row['waited_s'])} for a coordinator; the guest ran on.")
+        parts.append(f"Waited {format_ms(row['waited_s'])} for a coordinator; the guest ran on.")
     return parts
 
 
@@ -243,8 +251,11 @@ def foretold(row: Row) -> list[str]:
     told = row.get("predicted")
     if not told:
         return []
-    sent = f"{mib(told['wire_bytes'])} in {count(told['rounds'])} rounds"
-    line = f"Foretold: {seconds(told['total_s'])}, {sent}, blackout {ms(told['blackout_s'])}."
+    sent = f"{format_size(told['wire_bytes'])} in {format_count(told['rounds'])} rounds"
+    line = (
+        f"Foretold: {format_duration(told['total_s'])}, {sent}, blackout "
+        f"{format_ms(told['blackout_s'])}."
+    )
     explained = row.get("explained")
     return [f"{line} {explained['sentence']}" if explained else line]
 

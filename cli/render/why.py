@@ -3,9 +3,9 @@
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from cli.render.units import seconds
 from cli.session import Renderables
 from cli.times import clock
+from protocol.units import format_duration
 
 Row = Mapping[str, Any]
 
@@ -29,7 +29,7 @@ def answer(row: Row) -> Iterator[str]:
         if cause not in small:
             yield from _cause(cause)
     if small:
-        together = seconds(sum(one["seconds"] for one in small))
+        together = format_duration(sum(one["seconds"] for one in small))
         yield f"{'':>5}  {together:>8}  went by with what took less than 1 % each."
     for words in row["unrecorded"]:
         yield f"  {words}"
@@ -40,7 +40,7 @@ def _cause(cause: Row) -> Iterator[str]:
         yield f"  {cause['sentence']}"
     else:
         share = f"{cause['share'] * 100:.0f} %"
-        yield f"{share:>5}  {seconds(cause['seconds']):>8}  {cause['sentence']}"
+        yield f"{share:>5}  {format_duration(cause['seconds']):>8}  {cause['sentence']}"
     indent = INDENT if cause["share"] is not None else "    "
     for one in cause["evidence"]:
         at = "" if one["at"] is None else f"{clock(one['at'])} "

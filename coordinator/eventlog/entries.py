@@ -13,7 +13,7 @@ from protocol.names import (
     VmName,
     VoteConfig,
 )
-from protocol.workload import format_size
+from protocol.units import exact_size
 
 
 @dataclass(frozen=True, slots=True)
@@ -231,7 +231,7 @@ def node_limited(node: NodeName, rate_bytes_per_s: int) -> Note:
 def rate_words(rate_bytes_per_s: int) -> str:
     if not rate_bytes_per_s:
         return "have no limit"
-    return f"send at most {format_size(rate_bytes_per_s)}/s"
+    return f"send at most {exact_size(rate_bytes_per_s)}/s"
 
 
 def group_created(vm: VmName, node: NodeName) -> Note:

@@ -2,7 +2,6 @@
 
 import asyncio
 import itertools
-import time
 from collections.abc import Callable
 from typing import Protocol
 
@@ -39,6 +38,7 @@ from coordinator.requests import Declined, Request, Response, Unknown
 from coordinator.status.snapshot import Picture
 from coordinator.store.interface import Applied, Indefinite, Row, Store, Txn
 from protocol.errors import PeerUnreachable, ProtocolError, StoreError, StoreIndefinite
+from protocol.io.clock import boottime
 from protocol.io.link import Link
 from protocol.io.outbox import Outbox
 from protocol.io.realtime import Haste
@@ -59,11 +59,6 @@ HASTE_S_MAX = 0.1
 
 STOPPING = Declined(503, "stopping", "The coordinator is stopping: ask again once it is back.")
 LEFT_OPEN = Unknown("The coordinator stopped before it knew: look whether it was done.")
-
-
-def boottime() -> float:
-    """Seconds since boot, suspended ones included: the clock of leases."""
-    return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
 class Onlooker(Protocol):

@@ -24,13 +24,13 @@ from aiohttp.http import HttpProcessingError
 from coordinator.config import CoordinatorConfig, Network
 from coordinator.core import CoordinatorCore
 from coordinator.io.api.server import application
-from coordinator.io.driver import boottime
 from coordinator.leadership.io.role import Seat
 from coordinator.multicluster.io.slot import LoneSeat
 from coordinator.multicluster.io.slots import Rooms
 from coordinator.store.io.etcd import EtcdStore
 from coordinator.store.io.sqlite import STORE, SqliteStore
 from protocol.errors import Refused
+from protocol.io.clock import boottime
 from protocol.io.link import serve_links
 from protocol.names import Timing
 

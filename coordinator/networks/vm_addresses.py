@@ -8,7 +8,8 @@ from coordinator.networks.networks import networks_of
 from coordinator.requests import Declined
 from coordinator.txn.state import Scene
 from protocol.names import VmSpec
-from protocol.workload import SERVICE_BYTES_MIN, format_size
+from protocol.units import exact_size
+from protocol.workload import SERVICE_BYTES_MIN
 
 FOR_CLIENTS = 3
 ANSWERS = "Workload service answers clients at an address of the VM's own"
@@ -30,7 +31,7 @@ def with_address(scene: Scene, spec: VmSpec) -> VmSpec | Declined:
         sentence = f"{ANSWERS}, on a virtual switch: name one with --switch."
         return Declined(422, "no-address", sentence)
     if spec.memory_bytes < SERVICE_BYTES_MIN:
-        sentence = f"Workload service needs a VM of at least {format_size(SERVICE_BYTES_MIN)}."
+        sentence = f"Workload service needs a VM of at least {exact_size(SERVICE_BYTES_MIN)}."
         return Declined(422, "bad-memory", sentence)
     network = network_of_clients(scene)
     if network is None:

@@ -12,7 +12,7 @@ from coordinator.validation.trials import Done, Part, complaint
 from coordinator.validation.words import Finding, Table, canceled, inapplicable
 from protocol.disks import DiskContent, DiskId
 from protocol.messages.validations import Deed, DiskLook, DiskSaid
-from protocol.workload import format_size
+from protocol.units import exact_size
 
 SLOW_S = 0.05
 """Above this guests feel each write."""
@@ -86,7 +86,7 @@ def list_all(facts: Facts) -> Finding:
 
 
 def _row(disk: DiskId, node: str, look: DiskLook) -> tuple[str, ...]:
-    size, paths = format_size(look.size_bytes), f"{look.paths_up} of {look.paths}"
+    size, paths = exact_size(look.size_bytes), f"{look.paths_up} of {look.paths}"
     return disk, node, look.product, look.serial, size, paths, CONTENTS[look.content]
 
 

@@ -2,11 +2,11 @@
 
 from collections.abc import Sequence
 
-from coordinator.why.amounts import rate, size, time
 from coordinator.why.causes import Answer, Cause, Evidence, Record, sentence, weighed
 from coordinator.why.lines import LEADS, line
 from coordinator.why.passes import Passes, passes_of, wire_rate
 from protocol.names import PAGE_BYTES
+from protocol.units import format_duration, format_rate, format_size
 
 PARTS = {
     "pause": "The guest came to a stop, and its disk answered what was under way.",
@@ -33,19 +33,21 @@ def blackout(record: Record, log: Sequence[Record]) -> Answer | None:
             continue
         led = tuple(line(one) for one in log if one["id"] == LEADS) if part == "commit" else ()
         causes.append(Cause(part, PARTS.get(part, f"It was busy with {part}."), seconds, led))
-    return weighed("blackout", f"The guest stood still for {time(whole_s)}.", whole_s, causes)
+    return weighed(
+        "blackout", f"The guest stood still for {format_duration(whole_s)}.", whole_s, causes
+    )
 
 
 def _last_pages(record: Record, passes: Passes, seconds: float) -> Cause:
     if passes.last is None or not passes.last.pages:
         return Cause("last-pages", "The target made sure that it had all pages.", seconds)
-    left, speed = size(passes.last.pages * PAGE_BYTES), rate(wire_rate([passes.last]))
+    left, speed = format_size(passes.last.pages * PAGE_BYTES), format_rate(wire_rate([passes.last]))
     evidence = []
     if record["decision"] == "committed" and record["reason"]:
         evidence.append(sentence(record["reason"]))
     if passes.live:
         before = passes.live[-1]
-        wrote = size(before.dirty_pages_at_end * PAGE_BYTES)
+        wrote = format_size(before.dirty_pages_at_end * PAGE_BYTES)
         evidence.append(f"It had written {wrote} while round {before.round} travelled.")
     words = f"{left} that the target did not have yet travelled at {speed}."
     return Cause("last-pages", words, seconds, tuple(map(Evidence, evidence)))

@@ -4,7 +4,6 @@ from collections.abc import Iterator, Sequence
 
 from coordinator.migration.predictions import NEAR
 from coordinator.why import lines
-from coordinator.why.amounts import rate, size, time, times
 from coordinator.why.causes import Answer, Cause, Evidence, Record, sentence, weighed
 from coordinator.why.passes import (
     Passes,
@@ -20,6 +19,7 @@ from coordinator.why.passes import (
 )
 from protocol.messages import RoundRecord
 from protocol.names import PAGE_BYTES, Step
+from protocol.units import format_duration, format_rate, format_size, plural
 
 DECIDED = (lines.MIGRATED, lines.NOT_MIGRATED, lines.CANCELLED)
 AFTER_DECISION = ("resume", "announce")
@@ -45,7 +45,7 @@ def duration(record: Record, beside: Sequence[Record], log: Sequence[Record]) ->
     whole_s = took_s + record["queued_s"]
     said = "It has taken" if record["total_s"] is None else "It took"
     unrecorded = _unrecorded(record, passes.live)
-    return weighed("total", f"{said} {time(whole_s)}.", whole_s, causes, unrecorded)
+    return weighed("total", f"{said} {format_duration(whole_s)}.", whole_s, causes, unrecorded)
 
 
 def _before(record: Record, log: Sequence[Record]) -> Iterator[Cause]:
@@ -69,7 +69,7 @@ def _copying(record: Record, passes: Passes, beside: Sequence[Record]) -> Iterat
     if slow_s:
         yield _slow(record, live, usual, slow_s, beside)
     if broken := [one for one in live if one.resumed]:
-        breaks = times(sum(one.resumed for one in broken), "time")
+        breaks = plural(sum(one.resumed for one in broken), "time")
         words = f"Its connection broke {breaks}, and nothing travelled until it stood again."
         yield Cause("broken", words, sum(one.stood_s for one in broken))
     if (stopped_s := record["steps"].get(Step.STOP_DECISION.value)) is not None:
@@ -87,21 +87,21 @@ def _memory(
 ) -> Cause:
     held = ""
     if is_limited(record, first):
-        held = f", the limit of {rate(record['travel']['rate_bytes_per_s'])} held it down"
+        held = f", the limit of {format_rate(record['travel']['rate_bytes_per_s'])} held it down"
     elif not usual and is_busy(record, first):
         held = ", since the threads that sent kept their processors busy"
-    memory, speed = size(first[0].pages * PAGE_BYTES), rate(wire_rate(first))
+    memory, speed = format_size(first[0].pages * PAGE_BYTES), format_rate(wire_rate(first))
     words = f"Its memory had to travel once: {memory} in round 0, at {speed}{held}."
     return Cause("memory", words, first[0].seconds - lost_s(first, usual), traffic)
 
 
 def _written(record: Record, again: Sequence[RoundRecord], usual: float) -> Cause:
-    sent = size(sum(one.pages for one in again) * PAGE_BYTES)
-    words = f"The guest went on writing: {times(len(again), 'more round')} had to bring {sent}."
+    sent = format_size(sum(one.pages for one in again) * PAGE_BYTES)
+    words = f"The guest went on writing: {plural(len(again), 'more round')} had to bring {sent}."
     evidence = []
     if (since := outpaced_from(again)) is not None:
-        faster = f"the guest wrote {rate(written_rate(since))}, the wire carried"
-        evidence.append(f"From round {since.round} on {faster} {rate(wire_rate([since]))}.")
+        faster = f"the guest wrote {format_rate(written_rate(since))}, the wire carried"
+        evidence.append(f"From round {since.round} on {faster} {format_rate(wire_rate([since]))}.")
     if slowed := max(one.throttle for one in again):
         evidence.append(f"The policy took up to {slowed:.0%} of its time from the guest.")
     if record["decision"] == "committed" and record["reason"]:
@@ -117,8 +117,10 @@ def _slow(
     slow_s: float,
     beside: Sequence[Record],
 ) -> Cause:
-    speeds = f"{rate(wire_rate(live))} instead of {rate(usual)}"
-    basis = Evidence(f"{rate(usual)} was reckoned with, from {record['predicted']['basis']}.")
+    speeds = f"{format_rate(wire_rate(live))} instead of {format_rate(usual)}"
+    basis = Evidence(
+        f"{format_rate(usual)} was reckoned with, from {record['predicted']['basis']}."
+    )
     if record["policy"].partition(":")[0] == PACING:
         words = f"Its policy let pages travel more slowly than they could: {speeds}."
         return Cause("policy", words, slow_s, (basis,))
@@ -148,7 +150,7 @@ def _shared(record: Record, other: Record) -> str:
     if not other["rounds"] or both_s <= 0:
         return ""
     named = f"Attempt {other['attempt']}, of {other['vm']}, was under way meanwhile"
-    return f"{named} for {time(both_s)}, over the same network of {min(nodes)}."
+    return f"{named} for {format_duration(both_s)}, over the same network of {min(nodes)}."
 
 
 def _after(record: Record, passes: Passes, log: Sequence[Record]) -> Iterator[Cause]:
@@ -163,7 +165,7 @@ def _after(record: Record, passes: Passes, log: Sequence[Record]) -> Iterator[Ca
         yield Cause("blackout", f"The guest stood still, then ran on {target}.", blackout_s)
     pulled_s = 0.0
     if passes.pulled is not None:
-        pulled_s, brought = passes.pulled.seconds, size(passes.pulled.pages * PAGE_BYTES)
+        pulled_s, brought = passes.pulled.seconds, format_size(passes.pulled.pages * PAGE_BYTES)
         words = f"The guest ran on {target}, and {brought} of its memory followed."
         yield Cause("pull", words, pulled_s, _awaited(passes.pulled))
     if decided_at is not None and record["ended_at"] is not None:
@@ -175,8 +177,8 @@ def _after(record: Record, passes: Passes, log: Sequence[Record]) -> Iterator[Ca
 def _awaited(pulled: RoundRecord) -> tuple[Evidence, ...]:
     if not pulled.awaited_pages:
         return ()
-    within = f"half of them came within {time(pulled.median_wait_s)}"
-    return (Evidence(f"It stood before {times(pulled.awaited_pages, 'page')}; {within}."),)
+    within = f"half of them came within {format_duration(pulled.median_wait_s)}"
+    return (Evidence(f"It stood before {plural(pulled.awaited_pages, 'page')}; {within}."),)
 
 
 def _unfinished(record: Record, passes: Passes, decided_s: float) -> Cause:

@@ -4,9 +4,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from coordinator.why import lines
-from coordinator.why.amounts import time
 from coordinator.why.causes import Answer, Cause, Evidence, Record, weighed
 from coordinator.why.lines import line
+from protocol.units import format_duration
 
 HOMELESS = ("failed", "It had failed, and had no node to run on yet.")
 STAGES = {
@@ -67,7 +67,7 @@ def downtime(name: str, log: Sequence[Record], now: float) -> Answer | None:
         evidence = tuple(dict.fromkeys((*known.evidence, line(event))))
         causes[code] = replace(known, seconds=seconds, evidence=evidence)
     said = "It has not run for" if outage.until is None else "When it last did not run, that took"
-    words = f"{said} {time(whole_s)}. {first['text']}"
+    words = f"{said} {format_duration(whole_s)}. {first['text']}"
     return weighed("downtime", words, whole_s, causes.values(), _unrecorded(first, log))
 
 

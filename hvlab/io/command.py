@@ -23,7 +23,7 @@ PROGRAMS = Path(__file__).resolve().parent.parent.parent
 CALL = """
 import sys
 sys.path.insert(0, sys.argv.pop(1))
-from lab.nursery import nursery
+from lab.process.fork_server import nursery
 with nursery():
     from lab.start import main
     main()

@@ -10,12 +10,13 @@ from lab.bench.flushing import flush_s
 from lab.bench.loads import Load
 from lab.bench.migration.comparisons import Case
 from lab.bench.probe import Probe
-from lab.cluster import Cluster, running, topology_of, until
+from lab.cluster import Cluster, running, topology_of
 from lab.deploy.launch import Programs
 from lab.errors import LabError
 from lab.home import Home
+from lab.polling import until
 from protocol.names import PAGE_BYTES, Step
-from protocol.workload import format_size
+from protocol.units import exact_size
 
 NODES = ("node1", "node2")
 VM = "bench"
@@ -215,8 +216,8 @@ class Ground:
 
     async def field(self) -> Field:
         if self._field is None:
-            memory = format_size(self.memory_bytes + ROOM)
-            kept = format_size(self.memory_bytes) if self._kept else ""
+            memory = exact_size(self.memory_bytes + ROOM)
+            kept = exact_size(self.memory_bytes) if self._kept else ""
             topology = topology_of(len(NODES), memory=memory, delay="1s", kept=kept)
             lab = running(topology, Home(self._folder / "home"), self._programs)
             self._field = Field(await self._open.enter_async_context(lab), self.memory_bytes)

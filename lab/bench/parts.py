@@ -28,7 +28,7 @@ from lab.bench.migration.page_path import in_words
 from lab.bench.migration.run_goals import judged
 from lab.bench.report import Section, as_rich, of_rich
 from lab.bench.storage import guest_io, initiators, redirected
-from protocol.workload import format_size
+from protocol.units import exact_size
 
 FAILOVER_ROUNDS_MAX = 3
 """Each is seven deaths for each number of VMs, and takes about two minutes."""
@@ -56,7 +56,7 @@ def measured(
     part: Part, memory_bytes: int, rounds: int, note: Note, only: Sequence[str] = ()
 ) -> Came:
     """Carry one part out; of the goals `only` those that are named, if any is."""
-    memory = format_size(memory_bytes)
+    memory = exact_size(memory_bytes)
     match part:
         case Part.PAGE_PATH:
             results = page_path.page_path(memory_bytes, rounds, note)

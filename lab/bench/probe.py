@@ -15,7 +15,8 @@ from typing import Self
 from agent.vm.io.control_block import ControlBlock, WorkerState
 from lab.home import LabRecord
 from lab.process.procfs import Process
-from lab.recording.worker_probe import boottime, cpu_s
+from lab.recording.worker_probe import cpu_s
+from protocol.io.clock import boottime
 
 BUSY_EVERY_S, IDLE_EVERY_S = 0.001, 0.005
 MEMORY_EVERY, MEMORY_LATER_EVERY = 5, 20

@@ -21,7 +21,7 @@ from lab.bench.migration.run_goals import NAMES
 from lab.bench.parts import Came, Note, measured
 from lab.bench.report import Machine, as_rich, brief, page, section_of
 from lab.process.interrupts import ending_as_by_ctrl_c
-from protocol.workload import parse_size
+from protocol.units import parse_size
 
 TITLE = "What hvlab bench measured"
 WIDTH = 150
@@ -109,9 +109,9 @@ def run(
     only: str = "",
 ) -> None:
     """Pages and migrations are held against a bare send/recv loop and against QEMU, heartbeats
-    against a control, failovers against the sum of their parts in docs/concepts/protocol.md, our iSCSI
-    target and initiator against others, redirected I/O against direct, a large cluster at rest
-    against what it may cost.
+    against a control, failovers against the sum of their parts in docs/concepts/protocol.md, our
+    iSCSI target and initiator against others, redirected I/O against direct, a large cluster at
+    rest against what it may cost.
     """
     aloud, out = rich.console.Console(stderr=True), _console(quiet=as_json)
     memory_bytes, machine = size_of(memory), Machine.this()

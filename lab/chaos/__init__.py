@@ -1,1 +1,3 @@
-"""Random faults under a budget, beside people at work: `hvlab chaos` (docs/how-to/run-chaos-tests.md)."""
+"""Random faults under a budget, beside people at work: `hvlab chaos`
+(docs/how-to/run-chaos-tests.md).
+"""

@@ -1,6 +1,7 @@
 """What chaos does to a cluster: a line for each fault, and for each thing that people ask for.
 
-All of it is said in commands of scenarios (docs/reference/scenarios.md), so whatever can be played can join.
+All of it is said in commands of scenarios (docs/reference/scenarios.md), so whatever can be played
+can join.
 """
 
 import re

@@ -18,13 +18,13 @@ from lab.checker.record import Line
 from lab.checker.watching import Watching
 from lab.cluster import Cluster
 from lab.errors import LabError
-from lab.recording import worker_probe
 from lab.scenarios.history import Deed
 from lab.scenarios.live.faults import LiveFaults
 from lab.scenarios.live.lab import CALM, DISK_BYTES, LEDGER
 from lab.scenarios.live.operations import put
 from lab.scenarios.orders import Stage, order_of
 from lab.scenarios.script import Script
+from protocol.io.clock import boottime
 from protocol.names import AttemptId
 
 LOOK_EVERY_S = 0.1
@@ -90,7 +90,7 @@ class LiveChaos:
 
         self._well_s: float | None = None
         self._faults = LiveFaults(cluster, ASK_S)
-        self._began_s, self.began_wall_s = worker_probe.boottime(), time.time()
+        self._began_s, self.began_wall_s = boottime(), time.time()
         self._seen = Seen()
         self._asking: set[asyncio.Task[None]] = set()
         guest = LEDGER if script.volumes else CALM
@@ -99,7 +99,7 @@ class LiveChaos:
 
     @property
     def now_s(self) -> float:
-        return worker_probe.boottime() - self._began_s
+        return boottime() - self._began_s
 
     async def play(self) -> None:
         try:

@@ -29,11 +29,12 @@ from cli.errors import DONE, FAILED, INCONCLUSIVE, ShellError
 from lab.chaos_storage.disks import LUN_BLOCK_BYTES, entries_on
 from lab.chaos_storage.evidence import EntryFound, Findings, Owned, Verdict, judged
 from lab.chaos_storage.watch import Watch
-from lab.cluster import Cluster, running, until
+from lab.cluster import Cluster, running
 from lab.deploy.supervisor import kill_node, kill_san, restart_node, restart_san
 from lab.errors import LabError
 from lab.faults import process_ops, san_admin
 from lab.home import Home, read_record
+from lab.polling import until
 from lab.topology.topology import Topology, parse_topology
 from protocol.disks import key_of_life
 from protocol.names import ClusterId, Incarnation

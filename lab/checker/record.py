@@ -1,4 +1,5 @@
-"""A record of a lab: one JSON object a line, each something that somebody saw (docs/reference/checker.md).
+"""A record of a lab: one JSON object a line, each something that somebody saw
+(docs/reference/checker.md).
 
 Times are seconds on one clock; `at` is when it was so, or was seen. What a line does not know is
 null, or left out.

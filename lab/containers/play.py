@@ -12,9 +12,9 @@ from collections.abc import Callable
 from typing import Any
 
 from cli.io.client import Client
-from lab.cluster import until
 from lab.containers.docker import container, network, said
 from lab.errors import LabError
+from lab.polling import until
 
 VM = "moving"
 MEMORY = "256MiB"

@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import Any
 
-from cli.render.units import mib_per_s, ms
 from protocol.names import PAGE_BYTES
+from protocol.units import format_ms, format_rate
 
 Row = Mapping[str, Any]
 
@@ -91,8 +91,8 @@ def migrated(record: Row, vms: Sequence[Row], events: Sequence[Row]) -> Check:
             ),
         ],
         f"memory byte-identical; the guest went on where it was ({steps[0]:,} steps before, "
-        f"{steps[1]:,} after) and stood for {ms(record['blackout_s'])} at "
-        f"{mib_per_s(record['goodput_bytes_per_s'])}",
+        f"{steps[1]:,} after) and stood for {format_ms(record['blackout_s'])} at "
+        f"{format_rate(record['goodput_bytes_per_s'])}",
     )
 
 
@@ -109,7 +109,9 @@ def two_at_once(records: Sequence[Row]) -> Check:
     together_s = min(ended) - max(record["asked_at"] for record in records)
     if together_s <= 0:
         return Check(None, "one migration had ended before the other began")
-    return Check(True, f"{one['vm']} and {other['vm']} travelled side by side for {ms(together_s)}")
+    return Check(
+        True, f"{one['vm']} and {other['vm']} travelled side by side for {format_ms(together_s)}"
+    )
 
 
 def refused(answer: Row | None, vm: str, before: Row, after: Row) -> Check:

@@ -22,7 +22,7 @@ from lab.topology.san import witness_lun
 from lab.topology.topology import Topology
 from protocol.disks import DiskId
 from protocol.disks import witness_path as disk_path
-from protocol.workload import format_size
+from protocol.units import exact_size
 
 Note = Callable[[str], None]
 
@@ -176,7 +176,7 @@ async def _until_heard(api: Client, nodes: Sequence[str]) -> None:
 async def create_vms(api: Client, topology: Topology, note: Note) -> None:
     """Create the topology's VMs and wait until each is online."""
     for name, vm in topology.vms.items():
-        note(f"{topology.name}: creating {name} with {format_size(vm.memory)}")
+        note(f"{topology.name}: creating {name} with {exact_size(vm.memory)}")
         body = {
             "name": name,
             "memory": vm.memory,

@@ -16,7 +16,7 @@ from lab.relay.plan import RATE_BYTES_PER_S_MAX, Door
 from lab.relay.wires import Wires
 from lab.topology.networks import TrafficClass, nic
 from lab.topology.topology import Topology
-from lab.topology.words import format_rate
+from protocol.units import exact_bit_rate
 
 KERNELS = {"rate": None, "loss": None}
 """Words of a NIC that the relay need not know."""
@@ -100,7 +100,7 @@ def remarks(topology: Topology) -> tuple[str, ...]:
         fastest = max(rate or 0 for rate in (*rates, *wans))
         if fastest > RATE_BYTES_PER_S_MAX:
             found.append(
-                f"{network}: {format_rate(fastest)} is more than the fabric netns can carry where "
-                f"packets are delayed, about {format_rate(RATE_BYTES_PER_S_MAX)}"
+                f"{network}: {exact_bit_rate(fastest)} is more than the fabric netns can carry "
+                f"where packets are delayed, about {exact_bit_rate(RATE_BYTES_PER_S_MAX)}"
             )
     return tuple(found)

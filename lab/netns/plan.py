@@ -13,7 +13,7 @@ from lab.netns.shaping import RATE_MAX, Shape, shape
 from lab.topology.networks import addresses, hosts_on, nic
 from lab.topology.san import SAN
 from lab.topology.topology import Topology
-from lab.topology.words import format_rate
+from protocol.units import exact_bit_rate
 
 MTU = 1500
 OPERATORS_PREFIX = 24
@@ -80,7 +80,7 @@ def refusal(topology: Topology) -> str | None:
             wire = nic(topology, host, name)
             whose = f"the NIC of {host!r} on {name!r}"
             if wire.rate is not None and wire.rate > RATE_MAX:
-                return _cannot(whose, f"shape to more than {format_rate(RATE_MAX)}")
+                return _cannot(whose, f"shape to more than {exact_bit_rate(RATE_MAX)}")
     return None
 
 

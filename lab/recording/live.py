@@ -13,8 +13,8 @@ from lab.process.procfs import newest_pid
 from lab.recording.answers import Answers, lab_line
 from lab.recording.file import Changes
 from lab.recording.programs import Programs
-from lab.recording.worker_probe import boottime
 from lab.recording.workers import Workers
+from protocol.io.clock import boottime
 from san.io.evidence import KeysSeen, read_evidence
 
 LOOK_EVERY_S = 0.01

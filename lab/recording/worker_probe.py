@@ -7,7 +7,6 @@ ended.
 
 import contextlib
 import os
-import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -99,10 +98,6 @@ def running_on(lab: LabRecord, vm: str) -> list[str]:
             if witness.runs:
                 nodes.append(witness.node)
     return nodes
-
-
-def boottime() -> float:
-    return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
 def pss_bytes(process: Process) -> int:

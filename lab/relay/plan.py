@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from lab.links.impairment import Impairment, path
 from lab.topology.networks import TrafficClass, hosts_on, nic
-from lab.topology.words import format_rate
+from protocol.units import exact_bit_rate
 
 if TYPE_CHECKING:
     from lab.fabric.layout import Layout, Ports
@@ -86,7 +86,7 @@ def remarks(topology: "Topology") -> tuple[str, ...]:
         fastest = max(one.rate or 0 for one in nics)
         if fastest > RATE_BYTES_PER_S_MAX:
             found.append(
-                f"{network}: {format_rate(fastest)} is more than the fabric loopback can hold "
+                f"{network}: {exact_bit_rate(fastest)} is more than the fabric loopback can hold "
                 "back; it is as fast as the machine"
             )
         if any(one.mtu for one in nics):

@@ -10,7 +10,7 @@ from typing import Any
 from lab.scenarios.standing import Places
 from lab.topology.marked_yaml import did_you_mean
 from protocol.names import Outcome, Step
-from protocol.workload import parse_seconds
+from protocol.units import parse_seconds
 
 COMPARE: Mapping[str, Callable[[float, float], bool]] = {
     "<": operator.lt,

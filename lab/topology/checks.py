@@ -10,7 +10,7 @@ from lab.topology.parts import COORDINATORS_MAX, WITNESS_OF, why_no_property
 from lab.topology.san import check_san
 from lab.topology.wires import check_paths, check_switches, check_wires
 from protocol.names import PAGE_BYTES
-from protocol.workload import format_size
+from protocol.units import exact_size
 
 if TYPE_CHECKING:
     from lab.topology.topology import Topology
@@ -60,13 +60,13 @@ def check_machine(topology: "Topology", memory_bytes: int) -> str | None:
     has = f"but this machine has {memory_bytes // 2**20}MiB"
     for name, vm in topology.vms.items():
         if vm.memory > memory_bytes:
-            return f"VM {name!r} wants {format_size(vm.memory)}, {has}: make the VM smaller"
+            return f"VM {name!r} wants {exact_size(vm.memory)}, {has}: make the VM smaller"
     together = sum(vm.memory for vm in topology.vms.values())
     if together > memory_bytes:
-        return f"the VMs want {format_size(together)} together, {has}: make them smaller or fewer"
+        return f"the VMs want {exact_size(together)} together, {has}: make them smaller or fewer"
     for name, node in topology.nodes.items():
         if node.memory > memory_bytes:
-            return f"node {name!r} wants {format_size(node.memory)}, {has}: give the node less"
+            return f"node {name!r} wants {exact_size(node.memory)}, {has}: give the node less"
     return None
 
 
@@ -220,11 +220,11 @@ def _vms(topology: "Topology") -> Iterator[Problem]:
     largest = max((node.memory for node in topology.nodes.values()), default=0)
     placed = dict.fromkeys(topology.nodes, 0)
     for name, vm in topology.vms.items():
-        size, place = format_size(vm.memory), ("vms", name)
+        size, place = exact_size(vm.memory), ("vms", name)
         if vm.memory > largest:
             yield (
                 (*place, "memory"),
-                f"VM {name!r} wants {size}, but the largest node has {format_size(largest)}: "
+                f"VM {name!r} wants {size}, but the largest node has {exact_size(largest)}: "
                 "make the VM smaller or a node larger",
             )
         elif vm.node is not None and vm.node in placed:
@@ -233,8 +233,8 @@ def _vms(topology: "Topology") -> Iterator[Problem]:
             if placed[vm.node] > has:
                 yield (
                     (*place, "memory"),
-                    f"the VMs of node {vm.node!r} want {format_size(placed[vm.node])} with "
-                    f"{name!r}, but it has {format_size(has)}: move one or make the node larger",
+                    f"the VMs of node {vm.node!r} want {exact_size(placed[vm.node])} with "
+                    f"{name!r}, but it has {exact_size(has)}: move one or make the node larger",
                 )
         if vm.node is not None and vm.node not in placed:
             hint = did_you_mean(vm.node, topology.nodes)

@@ -8,7 +8,7 @@ from pydantic import BeforeValidator, Field, WithJsonSchema
 from lab.topology.marked_yaml import Place, did_you_mean
 from lab.topology.parts import Part
 from protocol.disks import WITNESS_BYTES_MIN
-from protocol.workload import format_size, parse_size
+from protocol.units import exact_size, parse_size
 
 if TYPE_CHECKING:
     from lab.topology.topology import Topology
@@ -38,7 +38,7 @@ def _size(value: object) -> int:
     if size_bytes < LUN_BYTES_MIN or size_bytes % LUN_BLOCK_BYTES:
         raise ValueError(
             f"{size_bytes} bytes is no size of a LUN: choose a multiple of {LUN_BLOCK_BYTES} "
-            f"of at least {format_size(LUN_BYTES_MIN)}, such as 1GiB"
+            f"of at least {exact_size(LUN_BYTES_MIN)}, such as 1GiB"
         )
     return size_bytes
 
@@ -118,7 +118,7 @@ def _check_witness(topology: "Topology") -> Iterator[tuple[Place, str]]:
     if lun.use != "available":
         yield place, f"LUN {lun.name!r} is to be a {lun.use}: the witness has a LUN of its own"
     elif lun.size < WITNESS_BYTES_MIN:
-        least = format_size(WITNESS_BYTES_MIN)
+        least = exact_size(WITNESS_BYTES_MIN)
         yield place, f"LUN {lun.name!r} is too small for a witness, which needs {least}"
 
 

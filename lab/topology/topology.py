@@ -42,7 +42,8 @@ from lab.topology.words import (
 )
 from protocol import names
 from protocol.processors import USUAL
-from protocol.workload import format_size, format_workload, parse_workload
+from protocol.units import exact_size
+from protocol.workload import format_workload, parse_workload
 
 _WORKLOAD_SCHEMA = {"type": "string", "examples": ["idle", "hotspot:rate=50MB/s,set=64MiB"]}
 
@@ -300,9 +301,9 @@ def dump_topology(topology: Topology) -> str:
         data["timing"]["delay"] = f"{topology.timing.delay:.6f}s"
     for part in (*data["nodes"].values(), *data.get("vms", {}).values()):
         for size in {"memory", "kept"} & part.keys():
-            part[size] = format_size(part[size])
+            part[size] = exact_size(part[size])
     for lun in data.get("san", {}).get("luns", ()):
-        lun["size"] = format_size(lun["size"])
+        lun["size"] = exact_size(lun["size"])
     return yaml.safe_dump(data, sort_keys=False)
 
 

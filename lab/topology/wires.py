@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from lab.topology.marked_yaml import Place, did_you_mean
 from lab.topology.networks import Nic, Wire, hosts_on, nic, own_words, site_of
-from lab.topology.words import format_rate, format_span
+from protocol.units import exact_bit_rate, exact_seconds
 
 if TYPE_CHECKING:
     from lab.topology.topology import Topology
@@ -113,8 +113,8 @@ def _numbers(topology: "Topology") -> Iterator[Problem]:
         if (wire.jitter or 0) > (wire.delay or 0):
             yield (
                 (*place, "jitter"),
-                f"a jitter of {format_span(wire.jitter or 0)} around a delay of "
-                f"{format_span(wire.delay or 0)} lets packets arrive before they are sent: "
+                f"a jitter of {exact_seconds(wire.jitter or 0)} around a delay of "
+                f"{exact_seconds(wire.delay or 0)} lets packets arrive before they are sent: "
                 "make the delay at least as long",
             )
     for name, network in topology.networks.items():
@@ -145,14 +145,14 @@ def _classes(topology: "Topology") -> Iterator[Problem]:
                 if rate is not None and rate > network.rate:
                     yield (
                         (*place, kind, key),
-                        f"the {key} of {kind}, {format_rate(rate)}, is more than network {name!r} "
-                        f"has: choose at most {format_rate(network.rate)}",
+                        f"the {key} of {kind}, {exact_bit_rate(rate)}, is more than network "
+                        f"{name!r} has: choose at most {exact_bit_rate(network.rate)}",
                     )
             if queue.maximum is not None and queue.minimum and queue.minimum > queue.maximum:
                 yield (
                     (*place, kind, "minimum"),
-                    f"the minimum of {kind}, {format_rate(queue.minimum)}, is more than its "
-                    f"maximum: choose at most {format_rate(queue.maximum)}",
+                    f"the minimum of {kind}, {exact_bit_rate(queue.minimum)}, is more than its "
+                    f"maximum: choose at most {exact_bit_rate(queue.maximum)}",
                 )
         yield from _sums(topology, name)
 
@@ -193,8 +193,8 @@ def _sums(topology: "Topology", name: str) -> Iterator[Problem]:
         if rate is not None and together > rate:
             yield (
                 place,
-                f"the minimums of the classes are {format_rate(together)} together, but {who} has "
-                f"{format_rate(rate)}: lower one of them, or raise the rate",
+                f"the minimums of the classes are {exact_bit_rate(together)} together, but {who} "
+                f"has {exact_bit_rate(rate)}: lower one of them, or raise the rate",
             )
 
 
@@ -274,8 +274,8 @@ def _pairs_beyond(topology: "Topology", site: str) -> int:
 
 def _too_slow(who: str, rate: int, needed: int) -> str:
     return (
-        f"{who} has {format_rate(rate)}, but the heartbeats alone need {format_rate(needed)}: "
-        "raise the rate, or let them be sent less often (timing)"
+        f"{who} has {exact_bit_rate(rate)}, but the heartbeats alone need "
+        f"{exact_bit_rate(needed)}: raise the rate, or let them be sent less often (timing)"
     )
 
 
@@ -294,7 +294,7 @@ def _heartbeat_delays(topology: "Topology") -> Iterator[Problem]:
                 yield (
                     _place_of_delay(topology, name, here, there),
                     f"a heartbeat of {here!r} to {there!r} on {name!r} and its answer take "
-                    f"{format_span(both_s)}, but a route is down after {format_span(limit_s)}: "
+                    f"{exact_seconds(both_s)}, but a route is down after {exact_seconds(limit_s)}: "
                     "shorten the delays, or lengthen timing",
                 )
                 return

@@ -9,22 +9,9 @@ from lab.faults.clock_control import CLOCK_RATES
 from lab.topology.marked_yaml import did_you_mean
 from protocol import names
 from protocol.processors import PROCESSORS
-from protocol.workload import parse_size
+from protocol.units import RATE_UNITS, exact_bit_rate, exact_seconds, parse_size
 
 SPAN_S_MAX = 10.0
-RATE_UNITS = {
-    "bit/s": 1 / 8,
-    "kbit/s": 1e3 / 8,
-    "Mbit/s": 1e6 / 8,
-    "Gbit/s": 1e9 / 8,
-    "B/s": 1,
-    "kB/s": 1e3,
-    "MB/s": 1e6,
-    "GB/s": 1e9,
-    "KiB/s": 2**10,
-    "MiB/s": 2**20,
-    "GiB/s": 2**30,
-}
 RATE_BYTES_PER_S_MAX = 10**12
 SWITCH_CHARS_MAX = 64
 
@@ -93,7 +80,7 @@ def part_of_rate(value: object, whole_bytes_per_s: int | None) -> object:
     match = re.fullmatch(r"(\d{1,3}(?:\.\d{1,9})?) ?%", str(value))
     if match is None:
         return value
-    return whole_bytes_per_s and format_rate(round(float(match[1]) / 100 * whole_bytes_per_s))
+    return whole_bytes_per_s and exact_bit_rate(round(float(match[1]) / 100 * whole_bytes_per_s))
 
 
 def wire_share(value: object) -> float:
@@ -136,20 +123,6 @@ def _processor(name: object) -> str:
     return text
 
 
-def format_span(span_s: float) -> str:
-    """The text that is read back as the same time, to a nanosecond."""
-    return f"{span_s:.9f}".rstrip("0").rstrip(".") + "s"
-
-
-def format_rate(bytes_per_s: int) -> str:
-    """A rate in bits, as that of a wire is told."""
-    bits = bytes_per_s * 8
-    for unit, size in (("Gbit/s", 10**9), ("Mbit/s", 10**6), ("kbit/s", 10**3)):
-        if bits % size == 0:
-            return f"{bits // size}{unit}"
-    return f"{bits}bit/s"
-
-
 _SIZE_SCHEMA = {
     "anyOf": [
         {"type": "string", "pattern": r"^[0-9]+(\.[0-9]+)? ?(B|[kKMGT]B|[KMGT]iB)?$"},
@@ -186,13 +159,13 @@ Seconds = Annotated[float, BeforeValidator(_seconds), WithJsonSchema(_TIME_SCHEM
 Span = Annotated[
     float,
     BeforeValidator(wire_span),
-    PlainSerializer(format_span, when_used="json"),
+    PlainSerializer(exact_seconds, when_used="json"),
     WithJsonSchema(_SPAN_SCHEMA),
 ]
 Rate = Annotated[
     int,
     BeforeValidator(wire_rate),
-    PlainSerializer(format_rate, when_used="json"),
+    PlainSerializer(exact_bit_rate, when_used="json"),
     WithJsonSchema(_RATE_SCHEMA),
 ]
 PartOfRate = Annotated[Rate, WithJsonSchema(_PART_OF_RATE_SCHEMA)]

@@ -20,7 +20,7 @@ from lab.relay.plan import Door, load
 from lab.topology.marked_yaml import did_you_mean
 from lab.topology.networks import CLASSES, hosts_on
 from lab.topology.topology import load_topology
-from lab.topology.words import format_rate
+from protocol.units import exact_bit_rate
 
 NETNS = "netns"
 WAYS = ("both", "out", "in")
@@ -87,8 +87,8 @@ def slowed(
     """The same wires with a lower rate, a longer delay or both, each a fault of its own."""
     if record.fabric == NETNS and 0 < rate_bytes_per_s < RATE_MIN:
         raise LabError(
-            f"{format_rate(rate_bytes_per_s)} is slower than the fabric {NETNS} can make a wire: "
-            f"choose at least {format_rate(RATE_MIN)}"
+            f"{exact_bit_rate(rate_bytes_per_s)} is slower than the fabric {NETNS} can make a "
+            f"wire: choose at least {exact_bit_rate(RATE_MIN)}"
         )
     rates = [replace(one, rate_bytes_per_s=rate_bytes_per_s) for one in where if rate_bytes_per_s]
     return (*rates, *(replace(one, delay_s=delay_s) for one in where if delay_s))
@@ -194,7 +194,7 @@ def described(one: Cut) -> str:
     direction = {"both": "with", "out": "to", "in": "from"}[one.way]
     what = (f", class {one.kind}" if one.kind else "") + (f", port {one.port}" if one.port else "")
     share = "" if one.share >= 1.0 else f", {one.share * 100:g}% of it"
-    rate = f", at {format_rate(one.rate_bytes_per_s)}" if one.rate_bytes_per_s else ""
+    rate = f", at {exact_bit_rate(one.rate_bytes_per_s)}" if one.rate_bytes_per_s else ""
     delay = f", {one.delay_s * 1000:g} ms later" if one.delay_s else ""
     where = f"{one.host} {direction} {one.peer or 'everybody'} on {one.network}"
     return f"{where}{what}{share}{rate}{delay}"

@@ -1,6 +1,7 @@
 """The control link about the files of running VMs that move to another volume.
 
-Which of the two places counts is decided in the store; what each word promises is in docs/concepts/csv.md.
+Which of the two places counts is decided in the store; what each word promises is in
+docs/concepts/csv.md.
 """
 
 from dataclasses import dataclass

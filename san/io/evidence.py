@@ -10,7 +10,6 @@ import enum
 import os
 import struct
 import threading
-import time
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -18,6 +17,7 @@ from pathlib import Path
 import xxhash
 
 from protocol.errors import ClusterError
+from protocol.io.clock import boottime_ns
 
 MAGIC = b"hvlab-evidence-1"
 HEAD = struct.Struct(">HB")
@@ -103,14 +103,14 @@ class Evidence:
         total = digest.intdigest() if data else 0
         with self._lock:
             number = self._number_of(writer)
-            now = time.clock_gettime_ns(time.CLOCK_BOOTTIME)
+            now = boottime_ns()
             self._append(kind, WRITE.pack(now, number, key, lun, lba, blocks, total))
 
     def registered(self, lun: int, generation: int, keys: Sequence[tuple[str, int]]) -> None:
         """The registrations of a unit have changed, and that is durable."""
         with self._lock:
             numbered = [(self._number_of(writer), key) for writer, key in keys]
-            now = time.clock_gettime_ns(time.CLOCK_BOOTTIME)
+            now = boottime_ns()
             body = KEYS.pack(now, lun, generation, len(numbered))
             self._append(Kind.KEYS, body + b"".join(KEY.pack(*pair) for pair in numbered))
 

@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import structlog
 
+from protocol.io.clock import boottime
 from protocol.iscsi.chap import CHALLENGE_BYTES
 from san.actions import Begin, CarryOut, Close, Send, SendData, Tell
 from san.core import Core
@@ -79,7 +80,7 @@ class Target:
         act, core = self._act, self.core
         try:
             while queue:
-                now = time.clock_gettime(time.CLOCK_BOOTTIME)
+                now = boottime()
                 for action in core.handle(queue.popleft(), now):
                     act[type(action)](action)
         finally:

@@ -9,7 +9,8 @@ import numpy as np
 
 from agent.guests import PAGE_WORDS, Pages
 from agent.vm.io.control_block import WorkerState
-from lab.cluster import Cluster, until
+from lab.cluster import Cluster
+from lab.polling import until
 from lab.process.procfs import runs, send
 from lab.recording.worker_probe import Witness, workers
 

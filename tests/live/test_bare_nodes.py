@@ -6,9 +6,10 @@ from pathlib import Path
 import pytest
 
 from cli.errors import Declined
-from lab.cluster import Data, running, topology_of, until
+from lab.cluster import Data, running, topology_of
 from lab.deploy.supervisor import kill_node, restart_node
 from lab.home import Home
+from lab.polling import until
 
 WHERE = "/nodes/node1/installation"
 

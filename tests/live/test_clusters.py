@@ -5,8 +5,9 @@ from typing import Any
 
 from cli.errors import Declined
 from cli.io.client import Client
-from lab.cluster import Cluster, running, topology_of, until
+from lab.cluster import Cluster, running, topology_of
 from lab.home import Home
+from lab.polling import until
 from tests.live.cluster import THRESHOLD
 
 SOON = {"delay_s": 0.25, "threshold": THRESHOLD}

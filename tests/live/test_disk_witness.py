@@ -5,8 +5,9 @@ from pathlib import Path
 import pytest
 
 from cli.errors import Declined
-from lab.cluster import Cluster, Data, until
+from lab.cluster import Cluster, Data
 from lab.deploy.supervisor import kill_node, kill_san, restart_node, restart_san
+from lab.polling import until
 from tests.live.cluster import FAILOVER_S, live_cluster
 
 pytestmark = pytest.mark.live

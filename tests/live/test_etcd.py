@@ -9,11 +9,12 @@ import aiohttp
 from cli.io.client import Client
 from coordinator.store.interface import Put, StaleTerm, Txn
 from coordinator.store.io.etcd import EtcdStore
-from lab.cluster import Cluster, Data, until
+from lab.cluster import Cluster, Data
 from lab.deploy.leaders import leader, led_by
 from lab.deploy.supervisor import kill_coordinator, kill_store
 from lab.faults.process_ops import freeze, thaw
 from lab.home import CoordinatorRecord, LabRecord
+from lab.polling import until
 from lab.process.procfs import runs
 from lab.recording.worker_probe import running_on
 from tests.live.cluster import live_cluster

@@ -1,4 +1,6 @@
-"""The live migration guide from its first step to its last, typed on a lab: docs/tutorial/live-migration-guide.md."""
+"""The live migration guide from its first step to its last, typed on a lab:
+docs/tutorial/live-migration-guide.md.
+"""
 
 from collections.abc import Iterator
 

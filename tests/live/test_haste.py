@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from agent.events import GuestPaused
-from lab.cluster import until
+from lab.polling import until
 from lab.process.procfs import Process, family
 from protocol.io.realtime import may_hasten
 from protocol.names import Hold, Workload

@@ -5,7 +5,8 @@ from pathlib import Path
 import pytest
 
 from cli.errors import Declined
-from lab.cluster import Data, until
+from lab.cluster import Data
+from lab.polling import until
 from tests.live.cluster import live_cluster
 
 MB = 10**6

@@ -1,9 +1,10 @@
 import sys
 from pathlib import Path
 
-from lab.cluster import Cluster, Data, until
+from lab.cluster import Cluster, Data
 from lab.deploy.launch import Programs
 from lab.home import LabRecord
+from lab.polling import until
 from lab.recording.worker_probe import open_files, running_on
 from tests.live.cluster import live_cluster
 

@@ -5,9 +5,10 @@ from typing import Any
 
 import pytest
 
-from lab.cluster import Cluster, running, until
+from lab.cluster import Cluster, running
 from lab.faults import process_ops
 from lab.home import Home
+from lab.polling import until
 from lab.topology.topology import parse_topology
 
 pytestmark = pytest.mark.live

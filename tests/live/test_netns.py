@@ -107,9 +107,9 @@ KILLED_BEHIND_ITS_START = """
 import asyncio, os, signal, sys
 from pathlib import Path
 from lab.home import Home
-from lab.launching import Programs
+from lab.deploy.launch import Programs
 from lab.netns.fabric import Netns
-from lab.processes import start_lab
+from lab.deploy.supervisor import start_lab
 from lab.topology.topology import parse_topology
 from tests.live.test_netns import PROGRAMS
 asyncio.run(start_lab(parse_topology(sys.argv[2]), Home(Path(sys.argv[1])), Netns(), PROGRAMS))

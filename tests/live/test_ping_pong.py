@@ -8,8 +8,9 @@ import pytest
 
 from lab.chaos_storage.disks import entries_on
 from lab.chaos_storage.evidence import EntryFound
-from lab.cluster import Cluster, running, until
+from lab.cluster import Cluster, running
 from lab.home import Home
+from lab.polling import until
 from lab.topology.topology import parse_topology
 
 pytestmark = [pytest.mark.live, pytest.mark.slow]

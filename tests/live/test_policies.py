@@ -4,7 +4,8 @@ across, and never a moment longer.
 
 from pathlib import Path
 
-from lab.cluster import Cluster, Data, until
+from lab.cluster import Cluster, Data
+from lab.polling import until
 from tests.live.cluster import live_cluster
 
 GUEST = "uniform:rate=30MB/s,set=8MiB"

@@ -7,9 +7,10 @@ import pytest
 
 from agent.migration.source import DIFFERS
 from cli.errors import Declined
-from lab.cluster import Cluster, Data, until
+from lab.cluster import Cluster, Data
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import kill_node
+from lab.polling import until
 from lab.recording.worker_probe import running_on
 from tests.live.cluster import FAILOVER_S, live_cluster
 

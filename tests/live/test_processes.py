@@ -285,10 +285,10 @@ async def test_a_lab_outlives_its_launcher_and_can_still_print(home: Home) -> No
     script = f"""
 import asyncio, sys
 from lab.home import Home
-from lab.layout import Ports
-from lab.loopback import Loopback
-from lab.launching import Programs
-from lab.processes import start_lab
+from lab.fabric.layout import Ports
+from lab.fabric.loopback import Loopback
+from lab.deploy.launch import Programs
+from lab.deploy.supervisor import start_lab
 from lab.topology.topology import parse_topology
 from pathlib import Path
 programs = Programs((sys.executable, {FAKE!r}, "agent"), (sys.executable, {FAKE!r}, "coordinator"))

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from hvlab import Lab, NotSeen, Refused
-from lab.cluster import until
 from lab.home import Home
+from lab.polling import until
 from lab.process.procfs import everybody
 
 ROOT = Path(__file__).parent.parent.parent

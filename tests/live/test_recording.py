@@ -11,8 +11,8 @@ import pytest
 from lab.checker.finding import Verdict
 from lab.checker.judge import judged
 from lab.checker.record import Attempt, Guest, Record, read_record
-from lab.cluster import until
 from lab.faults import process_ops
+from lab.polling import until
 from tests.live.cluster import FAILOVER_S, live_cluster
 
 pytestmark = pytest.mark.live

@@ -7,7 +7,7 @@ import sqlite3
 from contextlib import closing
 from pathlib import Path
 
-from lab.cluster import Cluster, again_and_again, until
+from lab.cluster import Cluster, again_and_again
 from lab.deploy.supervisor import (
     kill_coordinator,
     kill_node,
@@ -16,7 +16,9 @@ from lab.deploy.supervisor import (
     signal_node,
 )
 from lab.home import LabRecord
-from lab.recording.worker_probe import Witness, boottime, running_on, workers
+from lab.polling import until
+from lab.recording.worker_probe import Witness, running_on, workers
+from protocol.io.clock import boottime
 from tests.live.cluster import FAILOVER_S, LEASE_S, live_cluster
 
 COORDINATOR_GONE_S = 2.0

@@ -6,10 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from lab.cluster import Cluster, running, until
+from lab.cluster import Cluster, running
 from lab.errors import LabError
 from lab.faults import process_ops, san_admin
 from lab.home import Home, read_record
+from lab.polling import until
 from lab.process.procfs import runs
 from lab.topology.topology import parse_topology
 

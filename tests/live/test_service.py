@@ -16,13 +16,14 @@ from typing import Any
 import pytest
 
 from lab.clients.clients import Client, close, connected, keep_asking
-from lab.cluster import Cluster, running, until
+from lab.cluster import Cluster, running
 from lab.commands.clients import ask
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import kill_node
 from lab.home import Home
 from lab.netns.entering import inside
 from lab.netns.fabric import Netns
+from lab.polling import until
 from lab.topology.topology import Topology, parse_topology
 from tests.live.wires import needs_rights
 

@@ -6,13 +6,14 @@ from pathlib import Path
 from typing import Any
 
 from cli.io.client import Client
-from lab.cluster import ANY_PORT, until
+from lab.cluster import ANY_PORT
 from lab.deploy.form_cluster import form
 from lab.deploy.form_disks import add_disks
 from lab.deploy.launch import Programs
 from lab.deploy.leaders import leading_api
 from lab.deploy.supervisor import start_lab, stop_lab
 from lab.home import Home
+from lab.polling import until
 from lab.topology.topology import parse_topology
 
 TOPOLOGY = """

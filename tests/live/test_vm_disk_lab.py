@@ -10,9 +10,10 @@ from lab.chaos.live import Judge
 from lab.chaos_storage.disks import entries_on
 from lab.checker.blocks import reads_find_the_last_write
 from lab.checker.record import Access, Record
-from lab.cluster import Cluster, running, until
+from lab.cluster import Cluster, running
 from lab.faults import process_ops, san_admin
 from lab.home import Home
+from lab.polling import until
 from lab.topology.topology import parse_topology
 
 pytestmark = pytest.mark.live

@@ -13,6 +13,7 @@ from typing import IO
 
 from protocol.codec import decode, encode
 from protocol.errors import ProtocolError, Refused
+from protocol.io import clock as machine_clock
 from protocol.messages import Echo, EchoAnswer, Heartbeat, HeartbeatAnswer, HeartbeatMessage
 from protocol.names import NetworkName
 
@@ -49,7 +50,7 @@ class _Ear(asyncio.DatagramProtocol):
         except ProtocolError:
             return  # hostile or broken: a heartbeat that cannot be read was not heard
         if self._log is not None and isinstance(message, Heartbeat):
-            now_s = time.clock_gettime(time.CLOCK_BOOTTIME)
+            now_s = machine_clock.boottime()
             self._log.write(f"{now_s:.6f} {self._network} {message.sender}\n")
         if isinstance(message, Heartbeat | HeartbeatAnswer):
             self._received(self._network, message)

@@ -18,6 +18,7 @@ from agent.network.proxy import ProxiedClients
 from protocol.codec import encode_frame
 from protocol.errors import BadFrame, ProtocolError
 from protocol.framing import FrameReader
+from protocol.io import clock as machine_clock
 from protocol.messages import Carried, Datagram, Message, PluggedIn, Rehomed, Renewed
 from protocol.names import Epoch
 
@@ -179,4 +180,4 @@ class ProxiedAdapter:
 
 def _until_s(left_s: float) -> float:
     """On the clock that all programs of a machine share."""
-    return time.clock_gettime(time.CLOCK_BOOTTIME) + min(left_s, ALONE_MAX_S)
+    return machine_clock.boottime() + min(left_s, ALONE_MAX_S)

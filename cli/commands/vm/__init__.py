@@ -12,7 +12,8 @@ from cli.render import tables
 from cli.session import ApiUrl, Call, Data, Json, Lab, NoWait, Session, desk_of, examples
 from cli.waiting import until_vm
 from protocol.names import Fill
-from protocol.workload import parse_size, parse_workload
+from protocol.units import parse_size
+from protocol.workload import parse_workload
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="The VM.")]
 Compatible = Annotated[

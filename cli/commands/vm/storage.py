@@ -8,13 +8,13 @@ from cli.errors import DONE, FAILED, BadWords
 from cli.paths import path
 from cli.session import ApiUrl, Call, Data, Json, Lab, Session, desk_of, examples
 from cli.waiting import follow
-from protocol.workload import format_size
+from protocol.units import exact_size
 
 
 def _far(row: Data) -> str:
     copied, total = int(row["copied_bytes"]), int(row["total_bytes"])
     share = 100 * copied // total if total else 100
-    return f"{share} % of {format_size(total)} copied"
+    return f"{share} % of {exact_size(total)} copied"
 
 
 async def _ended(session: Session, name: str, number: int) -> Data:

@@ -10,7 +10,7 @@ from cli.errors import DONE, FAILED, BadWords, Declined
 from cli.paths import path
 from cli.session import ApiUrl, Call, Data, Json, Lab, NoWait, Session, desk_of, examples
 from cli.waiting import follow
-from protocol.workload import format_size
+from protocol.units import exact_size
 
 FIELDS = ("workload", "fill", "seed", "disks", "compatible", "processor", "saved")
 """Of what an export says of its VM, those that an import says again."""
@@ -18,7 +18,7 @@ FIELDS = ("workload", "fill", "seed", "disks", "compatible", "processor", "saved
 
 def _far(row: Data) -> str:
     copied, total = int(row["copied_bytes"]), int(row["total_bytes"])
-    return f"{100 * copied // total} % of {format_size(total)} copied" if total else "being copied"
+    return f"{100 * copied // total} % of {exact_size(total)} copied" if total else "being copied"
 
 
 async def _ended(session: Session, name: str, number: int, what: str) -> Data:

@@ -1,9 +1,9 @@
 """Several clusters with one coordinator: each is led in a room of its own.
 
 A room has its own store, and so its own terms, and a core that knows nothing of the others but what
-it must leave to them (`coordinator.multicluster.neighbours`). All listen at one address. A link belongs to one
-room at a time: to that whose store knows the node or its cluster. Nodes of no cluster are in the
-first room until another one fetches them.
+it must leave to them (`coordinator.multicluster.neighbours`). All listen at one address. A link
+belongs to one room at a time: to that whose store knows the node or its cluster. Nodes of no
+cluster are in the first room until another one fetches them.
 """
 
 import asyncio

@@ -20,7 +20,7 @@ from coordinator.store.rows import VIEW, VmRow, vm_key
 from coordinator.txn.state import Scene
 from coordinator.txn.writer import Draft
 from protocol.names import Decision, Incarnation, Outcome, VmName, VmSpec, VolumeName
-from protocol.workload import format_size
+from protocol.units import exact_size
 
 ROUND_BYTES = 64 * 1024
 """What a file may need beside its content: its footer, its place in the tables."""
@@ -100,8 +100,8 @@ def _check_target(scene: Scene, vm: VmRow, row: DiskRow, spec: VmSpec) -> Declin
     access = queries.access_of(owner, row.id)
     if access is not None and access.size_bytes and access.free_bytes < wanted:
         sentence = (
-            f"{row.volume} has {format_size(access.free_bytes)} free and VM {vm.name} needs"
-            f" {format_size(wanted)}: choose another volume or make room."
+            f"{row.volume} has {exact_size(access.free_bytes)} free and VM {vm.name} needs"
+            f" {exact_size(wanted)}: choose another volume or make room."
         )
         return Declined(409, "no-space", sentence)
     return None

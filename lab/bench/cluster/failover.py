@@ -25,11 +25,13 @@ from lab.bench.cluster.failover_bounds import (
     until_running_s,
     until_view_s,
 )
-from lab.cluster import LOOK_EVERY_S, Cluster, running, topology_of, until
+from lab.cluster import LOOK_EVERY_S, Cluster, running, topology_of
 from lab.deploy.supervisor import kill_node, restart_node
 from lab.errors import LabError
 from lab.home import Home
-from lab.recording.worker_probe import Witness, all_workers, boottime
+from lab.polling import until
+from lab.recording.worker_probe import Witness, all_workers
+from protocol.io.clock import boottime
 from protocol.names import QuorumMode, Timing
 
 TIMING = Timing(delay_s=0.25, threshold=3)

@@ -1,4 +1,5 @@
-"""How long a failover may take: the sum of docs/concepts/protocol.md, for each case that is measured.
+"""How long a failover may take: the sum of docs/concepts/protocol.md, for each case that is
+measured.
 
 The sum is of clocks alone and reaches up to where a VM is told to start. What comes then takes the
 machine its time: an allowance for a guest's process, and one for each VM, as they are written to

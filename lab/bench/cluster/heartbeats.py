@@ -21,8 +21,8 @@ from lab.cluster import Cluster, Data, running, topology_of
 from lab.deploy.launch import Programs
 from lab.errors import LabError
 from lab.home import Home
-from lab.recording.worker_probe import boottime
-from protocol.workload import format_size
+from protocol.io.clock import boottime
+from protocol.units import exact_size
 
 GIB = 1024**3
 DELAY_S = 0.25
@@ -102,7 +102,7 @@ async def beats_under(
     """Move VMs back to back on three nodes and see what that does to heartbeats."""
     logs = folder / "beats"
     logs.mkdir(mode=0o700, parents=True)
-    memory = format_size(sum(load.memory_bytes) + GIB)
+    memory = exact_size(sum(load.memory_bytes) + GIB)
     topology = topology_of(
         len(NODES), memory=memory, delay=f"{DELAY_S * 1000:.0f}ms", threshold=THRESHOLD
     )
@@ -110,7 +110,7 @@ async def beats_under(
     async with running(topology, Home(folder / "home"), programs) as cluster:
         vms = [f"vm{number}" for number in range(1, len(load.memory_bytes) + 1)]
         for vm, size in zip(vms, load.memory_bytes, strict=True):
-            note(f"{vm}: filling {format_size(size)}")
+            note(f"{vm}: filling {exact_size(size)}")
             await cluster.create(vm, str(size), NODES[0], within_s=FILLED_WITHIN_S)
         began_s, known = boottime(), len(await cluster.events())
         note(f"moving them for {load.seconds:g} s")

@@ -19,8 +19,8 @@ from lab.cluster import Cluster, running
 from lab.deploy.launch import Programs
 from lab.home import Home
 from lab.netns.fabric import Netns
-from lab.recording.worker_probe import boottime
 from lab.topology.topology import Topology, find_topology
+from protocol.io.clock import boottime
 
 PAIRS = (("node1", "node2"), ("node3", "node4"))
 MIGRATIONS = 50

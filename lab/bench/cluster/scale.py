@@ -14,13 +14,15 @@ from typing import Any
 
 from cli.io.client import Client
 from lab.bench.cluster.synthetic import Place, linked
-from lab.cluster import ANY_PORT, Cluster, until
+from lab.cluster import ANY_PORT, Cluster
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import start_lab, stop_lab
 from lab.home import Home, LabRecord
+from lab.polling import until
 from lab.process.procfs import family
-from lab.recording.worker_probe import boottime, cpu_s, pss_bytes
+from lab.recording.worker_probe import cpu_s, pss_bytes
 from lab.topology.topology import Topology, parse_topology
+from protocol.io.clock import boottime
 from protocol.names import NetworkName, NodeName
 
 DELAY_S, THRESHOLD = 1.0, 5

@@ -11,8 +11,8 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from agent.membership.io.heartbeat_socket import Beats
-from lab.recording.worker_probe import boottime
 from protocol.errors import PeerUnreachable
+from protocol.io.clock import boottime
 from protocol.io.link import Link, open_link
 from protocol.messages import (
     Heartbeat,

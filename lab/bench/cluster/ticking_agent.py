@@ -1,8 +1,8 @@
 """An agent that notes how late its event loop wakes.
 
-`python -m lab.bench.cluster.ticking_agent FOLDER ...` takes the words of `python -m agent` behind FOLDER. A
-task on its loop sleeps for 2 ms again and again, and writes how much later it woke into a ring of a
-file there, which whoever measures reads without asking the agent.
+`python -m lab.bench.cluster.ticking_agent FOLDER ...` takes the words of `python -m agent` behind
+FOLDER. A task on its loop sleeps for 2 ms again and again, and writes how much later it woke into a
+ring of a file there, which whoever measures reads without asking the agent.
 """
 
 import asyncio
@@ -17,7 +17,7 @@ import numpy.typing as npt
 
 from agent.__main__ import main
 from agent.migration.io.source import Source
-from lab.recording.worker_probe import boottime
+from protocol.io.clock import boottime
 
 TICK_S = 0.002
 PLACES = 1 << 16

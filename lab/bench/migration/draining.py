@@ -15,11 +15,12 @@ import rich.table
 from lab.bench.figures import Spread, ratios, short
 from lab.bench.loads import CALM, IDLE, RECORDS, ZIPF, Load
 from lab.bench.migration.comparisons import WIRE
-from lab.cluster import Cluster, running, topology_of, until
+from lab.cluster import Cluster, running, topology_of
 from lab.errors import LabError
 from lab.home import Home
-from lab.recording.worker_probe import boottime
-from protocol.workload import format_size
+from lab.polling import until
+from protocol.io.clock import boottime
+from protocol.units import exact_size
 
 DRAINED = "node1"
 NODES = 3
@@ -79,7 +80,7 @@ async def drains(
 ) -> Drains:
     """`rounds` of each, in turns; in between the VMs go back without a limit."""
     result = Drains(max(VM_BYTES_MIN, memory_bytes // VM_SHARE))
-    room = format_size(result.vm_bytes * (len(LOADS) + 1))
+    room = exact_size(result.vm_bytes * (len(LOADS) + 1))
     topology = topology_of(NODES, memory=room, delay="1s", more="personality: 2012r2\n")
     async with running(topology, Home(folder / "home")) as cluster:
         for name, load, rate in LOADS:
@@ -155,7 +156,7 @@ async def _back(cluster: Cluster) -> None:
 
 
 def as_table(found: Drains) -> rich.table.Table:
-    size = format_size(found.vm_bytes)
+    size = exact_size(found.vm_bytes)
     table = rich.table.Table(
         title=f"A drain of {len(LOADS)} VMs of {size} over a wire of 1 Gbit/s",
         caption="median (least to most); errors are shares of what was measured",

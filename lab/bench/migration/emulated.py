@@ -26,7 +26,7 @@ from lab.netns.fabric import Netns
 from lab.relay.wires import SEGMENT_HEADERS_BYTES
 from lab.topology.topology import Topology
 from protocol.names import PAGE_BYTES
-from protocol.workload import format_size
+from protocol.units import exact_size
 
 NETWORK = "migration"
 BYTES_PER_S = 125_000_000
@@ -91,13 +91,13 @@ async def emulated(
 
 
 def topology(memory_bytes: int) -> Topology:
-    plain = topology_of(len(NODES), memory=format_size(memory_bytes + ROOM), delay="1s")
+    plain = topology_of(len(NODES), memory=exact_size(memory_bytes + ROOM), delay="1s")
     wire = plain.networks[NETWORK].model_copy(update={"rate": BYTES_PER_S})
     return plain.model_copy(update={"networks": {**plain.networks, NETWORK: wire}})
 
 
 def as_table(memory_bytes: int, found: Emulated) -> rich.table.Table:
-    memory = format_size(memory_bytes)
+    memory = exact_size(memory_bytes)
     missing = [f"{fabric}: {why}" for fabric, why in found.missing.items()]
     table = rich.table.Table(
         title=f"{memory} over an emulated wire of 1 Gbit/s, {CALM.name}", caption="\n".join(missing)

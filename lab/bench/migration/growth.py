@@ -13,8 +13,8 @@ from lab.bench.migration.goals import BLACKOUT, OVER_VM, Goal, Row
 from lab.bench.moving import Ground, Measured
 from lab.deploy.launch import Programs
 from lab.errors import LabError
-from lab.recording.worker_probe import boottime
-from protocol.workload import format_size
+from protocol.io.clock import boottime
+from protocol.units import exact_size
 
 LARGE_TIMES = 8
 KEEP_FREE_BYTES = 2 << 30
@@ -35,7 +35,7 @@ class Series:
     late_s: list[list[list[float]]] = field(default_factory=list)
 
     def row(self, goal: Goal, figures: list[float], beside: str = "") -> Row:
-        named = replace(goal, name=f"{goal.name}, {format_size(self.memory_bytes)}")
+        named = replace(goal, name=f"{goal.name}, {exact_size(self.memory_bytes)}")
         return Row(named, figures, beside=beside)
 
 
@@ -46,7 +46,7 @@ def large_bytes(small_bytes: int, free_bytes: int) -> int:
     """
     times = min(LARGE_TIMES, (free_bytes - KEEP_FREE_BYTES - small_bytes) // (2 * small_bytes))
     if times < 2:
-        raise LabError(f"There is no room here for two VMs of {format_size(2 * small_bytes)}.")
+        raise LabError(f"There is no room here for two VMs of {exact_size(2 * small_bytes)}.")
     return times * small_bytes
 
 
@@ -65,7 +65,7 @@ async def in_turns(
         turns = [(small, one, folder / "small"), (large, other, folder / "large")]
         for number in range(rounds):
             for series, ground, place in turns:
-                note(f"{format_size(series.memory_bytes)}, round {number + 1} of {rounds}")
+                note(f"{exact_size(series.memory_bytes)}, round {number + 1} of {rounds}")
                 await (await ground.field()).prepare(case.load)
                 began_s = boottime()
                 series.runs.append(await ground.migrated(case))

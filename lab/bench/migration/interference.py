@@ -27,9 +27,9 @@ from lab.bench.storage.guest_io import (
 from lab.cluster import Cluster, running
 from lab.errors import LabError
 from lab.home import Home
-from lab.recording.worker_probe import boottime
 from lab.topology.topology import Topology, parse_topology
-from protocol.workload import format_size
+from protocol.io.clock import boottime
+from protocol.units import exact_size
 
 NODES = ("node1", "node2", "node3")
 MOVED = "moved"
@@ -63,7 +63,7 @@ class Interference:
 
 
 def topology(vm_bytes: int) -> Topology:
-    nodes = ", ".join(f"{node}: {{memory: {format_size(vm_bytes + (64 << 20))}}}" for node in NODES)
+    nodes = ", ".join(f"{node}: {{memory: {exact_size(vm_bytes + (64 << 20))}}}" for node in NODES)
     return parse_topology(
         "name: bench-interference\n"
         "timing: {delay: 1s, threshold: 5}\n"
@@ -135,7 +135,7 @@ async def _moved(cluster: Cluster, rate_bytes_per_s: int, writer: str) -> dict[s
 
 
 def as_table(found: Interference) -> rich.table.Table:
-    size = format_size(found.vm_bytes)
+    size = exact_size(found.vm_bytes)
     table = rich.table.Table(
         title=f"A VM of {size} moves over the network that carries a volume's file data",
         caption=f"median (least to most); 1 Gbit/s is a limit of {WIRE} on the migration",

@@ -18,7 +18,7 @@ from lab.cluster import running, topology_of
 from lab.errors import LabError
 from lab.home import Home
 from protocol.names import PAGE_BYTES, Fill
-from protocol.workload import format_size
+from protocol.units import exact_size
 
 NODES = ("node1", "node2")
 COPY_PARTS = ("pause", "last pages")
@@ -43,8 +43,8 @@ async def whole_migrations(
     memory_bytes: int, rounds: int, folder: Path, note: Callable[[str], None]
 ) -> list[Move]:
     """`rounds` migrations of one idle VM there and back, each beside a run of the bare loop."""
-    size = format_size(memory_bytes)
-    topology = topology_of(len(NODES), memory=format_size(memory_bytes * 2), delay="1s")
+    size = exact_size(memory_bytes)
+    topology = topology_of(len(NODES), memory=exact_size(memory_bytes * 2), delay="1s")
     moves = []
     with (
         closing(VmMemory.create("bench-source", memory_bytes)) as source,

@@ -18,7 +18,7 @@ from lab.bench.migration.goals import COMPARISONS, Goal, Row
 from lab.bench.migration.verdicts import ROWS_OF, Book
 from lab.bench.report import Section, Table, section_of
 from lab.errors import LabError
-from lab.recording.worker_probe import boottime
+from protocol.io.clock import boottime
 
 Note = Callable[[str], None]
 HEADS = ("what", "wanted", "measured", "figures", "verdict", "beside it")

@@ -22,7 +22,8 @@ from lab.bench.qemu.guests import CONGESTION, Qemu
 from lab.bench.qemu.qmp import Heard, QemuLoad, QemuMove, QemuWay, argv, gap_s, why_not_well
 from lab.errors import LabError
 from lab.process.procfs import Process, stat
-from lab.recording.worker_probe import boottime, cpu_s
+from lab.recording.worker_probe import cpu_s
+from protocol.io.clock import boottime
 
 BEATS_BEFORE, BEATS_AFTER = 60, 40
 SWEEP_MAX_S = 4.0

@@ -18,12 +18,14 @@ import rich.table
 
 from cli.errors import ShellError
 from lab.bench.cluster.failover_bounds import Case, Dies, until_view_s
-from lab.cluster import Cluster, running, until
+from lab.cluster import Cluster, running
 from lab.deploy.supervisor import kill_node, restart_node
 from lab.errors import LabError
 from lab.home import Home
-from lab.recording.worker_probe import Witness, boottime, workers
+from lab.polling import until
+from lab.recording.worker_probe import Witness, workers
 from lab.topology.topology import Topology, parse_topology
+from protocol.io.clock import boottime
 from protocol.names import QuorumMode, Timing
 
 NODES = ("node1", "node2", "node3")

@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 import socket
-import time
 from functools import partial
 from ipaddress import IPv4Address
 from typing import TYPE_CHECKING, cast
@@ -14,6 +13,7 @@ from lab.relay.io.streams import RESET
 from lab.relay.plan import client_port
 from lab.relay.ports import Port
 from protocol.errors import BadFrame
+from protocol.io.clock import boottime
 from protocol.messages import Carried, Datagram, PluggedIn
 from protocol.proxy_stream import WINDOW_BYTES
 
@@ -24,11 +24,6 @@ ABSENT_MAX_S = 60.0
 """A guest may stand still for 30 s while it migrates. Who is away for longer has no clients."""
 
 BACKLOG = 512
-
-
-def boottime() -> float:
-    """The clock of leases, which all programs of a machine share."""
-    return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
 class ClientLink(asyncio.Protocol):

@@ -5,11 +5,12 @@ import contextlib
 from ipaddress import IPv4Address, IPv4Network
 from typing import cast
 
-from lab.relay.io.vm_address import BACKLOG, VmAddress, boottime
+from lab.relay.io.vm_address import BACKLOG, VmAddress
 from lab.relay.plan import VmNetwork
 from protocol.codec import encode_frame
 from protocol.errors import BadFrame, ProtocolError
 from protocol.framing import FrameReader
+from protocol.io.clock import boottime
 from protocol.messages import Carried, Datagram, Message, PluggedIn, Renewed
 
 WAITING_BYTES_MAX = 1 << 20

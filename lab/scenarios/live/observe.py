@@ -18,6 +18,7 @@ from lab.recording import worker_probe
 from lab.scenarios.conditions import Sight
 from lab.scenarios.history import Deed, History, Span, history_since
 from lab.scenarios.standing import Rows, Standing, places
+from protocol.io.clock import boottime
 
 
 class Looks:
@@ -25,14 +26,14 @@ class Looks:
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
-        self._began_s, self._began_wall_s = worker_probe.boottime(), time.time()
+        self._began_s, self._began_wall_s = boottime(), time.time()
         self._deeds: list[Deed] = []
         self._spans: dict[tuple[str, float], Span] = {}
         """By copy, and by when it began to make steps."""
 
     def note(self, words: str) -> None:
         """A line of the script is carried out now."""
-        self._deeds.append(Deed(worker_probe.boottime() - self._began_s, words))
+        self._deeds.append(Deed(boottime() - self._began_s, words))
 
     # ---- guests
 
@@ -108,7 +109,7 @@ class Looks:
 
     async def history(self, end: Standing) -> History:
         attempts = await self.cluster.api.get("/attempts")
-        lasted_s = worker_probe.boottime() - self._began_s
+        lasted_s = boottime() - self._began_s
         what = (self._spans.values(), self._deeds, await self.cluster.events(), attempts, end)
         return history_since(self._began_wall_s, lasted_s, *what)
 

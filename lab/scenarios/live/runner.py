@@ -15,8 +15,9 @@ from functools import partial
 
 from cli.errors import Declined, NoApi
 from coordinator.requests import MigrateVm, Request
-from lab.cluster import Cluster, until
+from lab.cluster import Cluster
 from lab.errors import LabError
+from lab.polling import until
 from lab.scenarios.history import History
 from lab.scenarios.live.clients import LiveClients
 from lab.scenarios.live.faults import LiveFaults

@@ -5,8 +5,9 @@ from collections.abc import AsyncIterator
 
 from agent.migration.source_switchover import words_of_consent
 from cli.errors import NoApi
-from lab.cluster import Cluster, until
+from lab.cluster import Cluster
 from lab.errors import LabError
+from lab.polling import until
 from lab.scenarios.conditions import holds
 from lab.scenarios.live.faults import LiveFaults
 from lab.scenarios.live.observe import Looks

@@ -1,7 +1,7 @@
 """The disks of one simulated life of a node: sessions, keys, fences, and who owns what here.
 
-It carries out what `agent.storage.events` asks for, against the simulated SAN, as the agent's edge does
-against a real one.
+It carries out what `agent.storage.events` asks for, against the simulated SAN, as the agent's edge
+does against a real one.
 """
 
 from collections.abc import Callable

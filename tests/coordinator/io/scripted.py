@@ -15,13 +15,14 @@ from coordinator.io.api.event_stream import Feed
 from coordinator.io.api.handlers.routes import routes
 from coordinator.io.api.handlers.vms import Operations
 from coordinator.io.api.server import application
-from coordinator.io.driver import Driver, boottime
+from coordinator.io.driver import Driver
 from coordinator.io.program import serve_http
 from coordinator.store.interface import Store
-from lab import cluster
+from lab import polling
 from lab.simulation.store import InstantStore
 from protocol.errors import PeerUnreachable
 from protocol.installation import READY, Installation
+from protocol.io.clock import boottime
 from protocol.io.link import Link, open_link, serve_links
 from protocol.messages import (
     ChangeInstallation,
@@ -212,7 +213,7 @@ class Operator:
             data = await self.get(path)
             return data if isinstance(data, dict) and fields.items() <= data.items() else None
 
-        return await cluster.until(f"{path} did not say {fields}", look, PATIENCE_S)
+        return await polling.until(f"{path} did not say {fields}", look, PATIENCE_S)
 
     async def join(self, *agents: ScriptedAgent) -> None:
         """Connect agents, and wait until the coordinator has heard them."""
@@ -225,7 +226,7 @@ class Operator:
             connected = {n["name"] for n in await self.get("/nodes") if n["connected"]}
             return names <= {*status["available"], *connected} or None
 
-        await cluster.until(f"{names} were not heard", look, PATIENCE_S)
+        await polling.until(f"{names} were not heard", look, PATIENCE_S)
 
     async def form(self, *agents: ScriptedAgent) -> None:
         await self.join(*agents)
@@ -234,7 +235,7 @@ class Operator:
             return (await self.get("/status"))["leader"]
 
         # Agents may be heard before the coordinator has its term.
-        await cluster.until("nobody led", look, PATIENCE_S)
+        await polling.until("nobody led", look, PATIENCE_S)
         status, body = await self.post(
             "/cluster", name="lab", nodes=[a.name for a in agents], delay_s=0.05, threshold=20
         )

@@ -8,7 +8,7 @@ from coordinator.migration import admission
 from coordinator.migration.attempts import Open
 from coordinator.requests import Declined
 from protocol.names import Decision, Fill, NodeName, Verify, VmName, VmSpec, Workload
-from protocol.workload import format_size
+from protocol.units import exact_size
 from tests.coordinator.ground import MIB, spec
 from tests.coordinator.stage import NODE_BYTES, SQL, WEB, A, B, Stage
 
@@ -144,7 +144,7 @@ def test_no_node_ever_takes_part_in_two_attempts(asked: list[tuple[int, str]]) -
         (5000, ("5000 bytes", "4096 or 8192 would be")),
         (
             NODE_BYTES + 4096,
-            (format_size(NODE_BYTES + 4096), f"largest has {format_size(NODE_BYTES)}", "no more"),
+            (exact_size(NODE_BYTES + 4096), f"largest has {exact_size(NODE_BYTES)}", "no more"),
         ),
     ],
 )

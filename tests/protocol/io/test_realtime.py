@@ -17,7 +17,7 @@ pytestmark = pytest.mark.skipif(not may_hasten(), reason="real-time priority is 
 USUAL, PATIENCE_S = 0, 10.0
 UNPRIVILEGED = """
 import asyncio, os, resource
-from protocol.io.haste import Haste, may_hasten
+from protocol.io.realtime import Haste, may_hasten
 
 async def main():
     resource.setrlimit(resource.RLIMIT_RTPRIO, (0, 0))

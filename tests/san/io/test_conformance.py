@@ -1,7 +1,7 @@
 """The target under tools that are not ours: libiscsi's, and its conformance suite.
 
-Every test of the families below passes, or stands in docs/concepts/san.md with the reason for which it does
-not, and nothing else stands there.
+Every test of the families below passes, or stands in docs/concepts/san.md with the reason for which
+it does not, and nothing else stands there.
 """
 
 import re

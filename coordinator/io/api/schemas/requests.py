@@ -15,7 +15,8 @@ from pydantic import (
 
 from protocol.migration_options import Compress, Marking
 from protocol.names import Fill, Personality, Priority, QuorumMode, Verify, WitnessKind, Workload
-from protocol.workload import parse_rate, parse_seconds, parse_size, parse_workload
+from protocol.units import parse_rate, parse_seconds, parse_size
+from protocol.workload import parse_workload
 
 NAME_CHARS_MAX = 64
 POLICY_CHARS_MAX = 256

@@ -1,4 +1,5 @@
-"""A host with the guest of a service: `python -m tests.agent.network.io.service_host MEMORY_FD ADDRESS`.
+"""A host with the guest of a service: `python -m tests.agent.network.io.service_host MEMORY_FD
+ADDRESS`.
 
 It makes the adapter and says so, then obeys lines: `in` lets the guest run, `out` makes it stand.
 """

@@ -7,10 +7,10 @@ from dataclasses import dataclass
 
 import pytest
 
-from coordinator.io.driver import boottime
 from coordinator.leadership.candidacy import Decides, Deposed, Rival
 from coordinator.leadership.io.election import Election
 from coordinator.store.io.etcd import EtcdStore
+from protocol.io.clock import boottime
 from tests.etcd_server import Etcd, running_etcd
 
 PATIENCE_S = 20.0

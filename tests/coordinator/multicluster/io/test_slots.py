@@ -11,12 +11,12 @@ import aiohttp
 from coordinator.config import CoordinatorConfig, Network
 from coordinator.core import CoordinatorCore
 from coordinator.io.api.server import application
-from coordinator.io.driver import boottime
 from coordinator.io.program import serve_http
 from coordinator.multicluster.io.slot import LoneSeat
 from coordinator.multicluster.io.slots import Rooms
-from lab import cluster
+from lab import polling
 from lab.simulation.store import InstantStore, MemoryStore
+from protocol.io.clock import boottime
 from protocol.io.link import serve_links
 from protocol.messages import Evicted, FromAgent
 from protocol.names import Term, Timing, ViewNumber
@@ -64,7 +64,7 @@ class House(Operator):
             status = await self.get("/status")
             return (bool(status["leader"]) and status["available"] == sorted(names)) or None
 
-        await cluster.until(f"{names} were not free", look)
+        await polling.until(f"{names} were not free", look)
 
     async def form(self, name: str, *nodes: str) -> tuple[int, Any]:
         return await self.post("/clusters", name=name, nodes=nodes, **SOON)
@@ -75,7 +75,7 @@ class House(Operator):
         async def look() -> bool | None:
             return (await self.call(method, path))[0] == 200 or None
 
-        await cluster.until(f"{method} {path} was not done", look)
+        await polling.until(f"{method} {path} was not done", look)
 
     async def members(self) -> dict[str, list[str]]:
         rows = await self.get("/clusters")

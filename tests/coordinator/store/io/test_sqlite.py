@@ -32,7 +32,7 @@ ROOT = Path(__file__).parents[4]
 WRITER = """
 import asyncio, sys
 from pathlib import Path
-from coordinator.io.sqlite import SqliteStore
+from coordinator.store.io.sqlite import SqliteStore
 from coordinator.store.interface import Put, Txn
 
 async def main():

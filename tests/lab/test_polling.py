@@ -1,0 +1,32 @@
+import asyncio
+
+import pytest
+
+from lab.errors import LabError
+from lab.polling import Poll, until
+
+
+async def test_poll_yields_at_once_and_once_more_at_the_deadline():
+    loop = asyncio.get_running_loop()
+    start = loop.time()
+
+    times = [loop.time() - start async for _ in Poll(100.0, 50.0)]
+
+    assert times == pytest.approx([0.0, 50.0, 100.0], abs=5)
+
+
+async def test_until_returns_the_first_result_even_if_it_is_falsy():
+    results = iter([None, None, 0, 1])
+
+    async def probe():
+        return next(results)
+
+    assert await until("no result", probe) == 0
+
+
+async def test_until_names_the_failure_and_the_timeout():
+    async def probe():
+        return None
+
+    with pytest.raises(LabError, match="node1 did not join within 2 s"):
+        await until("node1 did not join", probe, 2.0)

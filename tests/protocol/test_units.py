@@ -1,0 +1,89 @@
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from protocol import units
+from protocol.units import BYTES_MAX, exact_size, parse_rate, parse_size
+
+
+@pytest.mark.parametrize(
+    ("text", "size_bytes"),
+    [
+        ("4096", 4096),
+        ("0", 0),
+        ("1GiB", 2**30),
+        ("512MiB", 512 * 2**20),
+        ("4KiB", 4096),
+        ("1 GiB", 2**30),
+        (" 1GiB ", 2**30),
+        ("1.5GiB", 3 * 2**29),
+        ("50MB", 50_000_000),
+        ("1kB", 1000),
+        ("1KB", 1000),
+        ("2GB", 2 * 10**9),
+        ("7B", 7),
+    ],
+)
+def test_parse_size(text: str, size_bytes: int) -> None:
+    assert parse_size(text) == size_bytes
+
+
+@pytest.mark.parametrize(
+    ("text", "says"),
+    [
+        ("", "such as 1GiB"),
+        ("GiB", "such as 1GiB"),
+        ("1Gib", "such as 1GiB"),
+        ("1G", "such as 1GiB"),
+        ("1GiB/s", "such as 1GiB"),
+        ("1GiB!", "such as 1GiB"),
+        ("1e9", "such as 1GiB"),
+        ("١GiB", "such as 1GiB"),
+        ("9" * 5000, "such as 1GiB"),
+        ("-1GiB", "negative"),
+        ("-0.5GiB", "negative"),
+        ("0.3KiB", "whole number of bytes"),
+        ("9999999TiB", "at most"),
+    ],
+)
+def test_invalid_size_is_refused_with_the_expected_form(text: str, says: str) -> None:
+    with pytest.raises(ValueError, match=says):
+        parse_size(text)
+
+
+def test_per_second_suffix_is_optional() -> None:
+    assert parse_rate("50MB/s") == parse_rate("50MB") == 50_000_000
+
+    with pytest.raises(ValueError, match="such as 50MB/s"):
+        parse_rate("50MB/h")
+
+
+@given(st.integers(0, BYTES_MAX))
+def test_exact_size_round_trips(size_bytes: int) -> None:
+    assert parse_size(exact_size(size_bytes)) == size_bytes
+
+
+@pytest.mark.parametrize(
+    ("formatter", "value", "text"),
+    [
+        (units.format_size, 0, "0 MiB"),
+        (units.format_size, 4096, "0.00391 MiB"),
+        (units.format_size, 3 * 2**19, "1.5 MiB"),
+        (units.format_size, 99.99 * 2**20, "100 MiB"),
+        (units.format_size, 2**30, "1,024 MiB"),
+        (units.format_size, None, "-"),
+        (units.format_rate, 10, "0.00001 MB/s"),
+        (units.format_rate, 50e6, "50 MB/s"),
+        (units.format_rate, 118.4e6, "118 MB/s"),
+        (units.format_duration, 0.00372, "3.7 ms"),
+        (units.format_duration, 0.25, "250 ms"),
+        (units.format_duration, 1.61, "1.6 s"),
+    ],
+)
+def test_format(formatter, value, text):
+    assert formatter(value) == text
+
+
+def test_plural():
+    assert [units.plural(count, "VM") for count in (0, 1, 2000)] == ["0 VMs", "1 VM", "2,000 VMs"]
+    assert units.plural(2, "process", "processes") == "2 processes"
