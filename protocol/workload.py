@@ -1,4 +1,4 @@
-"""Sizes, rates and workloads as people write them, such as `1GiB` and `hotspot:rate=50MB/s`."""
+"""Parse, validate and format workload specifications such as `hotspot:rate=50MB/s,set=64MiB`."""
 
 import re
 
@@ -6,32 +6,35 @@ from protocol.names import VmSpec, Workload
 from protocol.units import BYTES_MAX, exact_size, parse_rate, parse_size
 
 DISK_WORKLOADS = ("ledger", "database")
-"""Whose guests need a disk."""
+"""The workloads that need a virtual disk."""
 
 WORKLOADS = (
     *("idle", "uniform", "hotspot", "sweep", "wave", *DISK_WORKLOADS),
     *("zipf", "hotcold", "gc", "flush", "records"),
     "service",
 )
-"""What a guest can be told to do."""
+"""The names of all workloads."""
 
 SERVICE_BYTES_MIN = 4 << 20
-"""A service needs room for its sessions, its keys, and what is under way of its connections."""
+"""The minimum memory of a `service` guest, for its sessions, keys and connection buffers."""
 
 LOG_PLACES = 64
-"""How many blocks the log of a database has, and a ledger at least."""
+"""The number of blocks in a database's log, and the minimum for a ledger's."""
 
 _BLOCKS = {"ledger": ("entry", 512), "database": ("page", 4096)}
 _BLOCK_BYTES_MAX = 64 * 1024
 
 
 def parse_workload(text: str) -> Workload:
-    """The workload that `NAME:rate=RATE,set=SIZE` names; ValueError says what would be right."""
+    """Parse `NAME:rate=RATE,set=SIZE`. Raises ValueError with the expected form."""
     name, colon, rest = text.strip().partition(":")
     if name not in WORKLOADS:
-        raise ValueError(f"there is no workload {name!r}: choose one of {', '.join(WORKLOADS)}")
+        raise ValueError(f"unknown workload {name!r}: choose one of {', '.join(WORKLOADS)}")
     if colon and not rest:
-        raise ValueError(f"{text!r} ends in a colon: leave it out or go on like rate=50MB/s")
+        raise ValueError(
+            f"invalid workload {text!r}: remove the trailing colon or add a setting such as "
+            "rate=50MB/s"
+        )
 
     said = _settings(text, name, rest)
     block = _block_of(name, said)
@@ -40,16 +43,18 @@ def parse_workload(text: str) -> Workload:
 
 
 def _settings(text: str, name: str, rest: str) -> dict[str, str]:
+    """Split `rate=...,set=...` into a dict."""
     keys = ("rate", "set", *(_BLOCKS[name][:1] if name in _BLOCKS else ()))
     said: dict[str, str] = {}
     for setting in rest.split(",") if rest else ():
         key, equals, value = (part.strip() for part in setting.partition("="))
         if not equals or key not in keys:
             raise ValueError(
-                f"{setting.strip()!r} is no setting of a workload: write rate=50MB/s or set=64MiB"
+                f"invalid workload setting {setting.strip()!r}: expected a setting such as "
+                "rate=50MB/s or set=64MiB"
             )
         if key in said:
-            raise ValueError(f"{text!r} sets {key} twice: say it once")
+            raise ValueError(f"invalid workload {text!r}: {key} is set twice")
         said[key] = value
     return said
 
@@ -60,40 +65,45 @@ def _block_of(name: str, said: dict[str, str]) -> int:
     key = _BLOCKS[name][0]
     block = parse_size(said[key])
     if wrong := _block_mistake(name, block):
-        raise ValueError(f"{key}={said[key]} does not do: {wrong}")
+        raise ValueError(f"invalid setting {key}={said[key]}: {wrong}")
     return block
 
 
 def _block_mistake(name: str, block: int) -> str:
-    """Nothing if a guest can write its disk in blocks of this size."""
+    """Return why the workload cannot use this block size, or an empty string if it can."""
     least = _BLOCKS[name][1]
     if least <= block <= _BLOCK_BYTES_MAX and block % least == 0:
         return ""
-    return f"a multiple of {least} bytes is wanted, up to {_BLOCK_BYTES_MAX}"
+    return f"expected a multiple of {least} bytes, at most {_BLOCK_BYTES_MAX}"
 
 
 def _rate_of(name: str, text: str, block: int) -> int:
-    """Of a guest with a disk, `200/s` are operations, each of one block."""
+    """Parse a rate into bytes per second.
+
+    For a disk workload, `200/s` means 200 blocks per second.
+    """
     count = text.removesuffix("/s")
     if name not in _BLOCKS or not re.fullmatch("[0-9]{1,19}", count):
         return parse_rate(text)
     rate = int(count) * (block or _BLOCKS[name][1])
     if rate > BYTES_MAX:
-        raise ValueError(f"{text!r} is more than {BYTES_MAX} bytes/s: choose a smaller rate")
+        raise ValueError(f"invalid rate {text!r}: must be at most {BYTES_MAX} bytes/s")
     return rate
 
 
 def block_bytes(workload: Workload) -> int:
-    """In what blocks a guest writes its disk; 0 for guests that need none."""
+    """Return the size of the blocks that the workload writes to its disk, or 0 if it uses no
+    disk.
+    """
     if workload.name not in _BLOCKS:
         return 0
     return workload.block_bytes or _BLOCKS[workload.name][1]
 
 
 def why_no_disk(workload: Workload, disks_bytes: tuple[int, ...]) -> str | None:
-    """What is wrong with a VM's disks for what its guest does, as a sentence; None if nothing is.
+    """Return an error message if the VM's disks do not suit the workload, otherwise None.
 
-    A guest uses the first disk.
+    A guest uses only the first disk.
     """
     if workload.name not in DISK_WORKLOADS:
         return None
@@ -102,20 +112,20 @@ def why_no_disk(workload: Workload, disks_bytes: tuple[int, ...]) -> str | None:
         return f"Workload {workload.name} cannot write blocks of {block} bytes: {wrong}."
     if not disks_bytes:
         return (
-            f"Workload {workload.name} keeps what it does on a virtual disk, and the VM has none: "
-            "give it one, on a volume."
+            f"Workload {workload.name} needs a virtual disk, but the VM has none: give it a disk "
+            "on a shared volume."
         )
     least = (LOG_PLACES + 1) * block
     if disks_bytes[0] < least:
         return (
-            f"Workload {workload.name} needs a virtual disk of at least {least} bytes for blocks "
-            f"of {block}, and the first one of the VM has {disks_bytes[0]}."
+            f"Workload {workload.name} needs a virtual disk of at least {least} bytes for "
+            f"{block}-byte blocks, but the VM's first disk has {disks_bytes[0]} bytes."
         )
     return None
 
 
 def format_workload(workload: Workload) -> str:
-    """The text that `parse_workload` reads back as `workload`; defaults are left out."""
+    """Return the text that `parse_workload` reads back as `workload`, without default values."""
     settings, block = [], block_bytes(workload)
     if rate := workload.rate_bytes_per_s:
         in_blocks = block and rate % block == 0
@@ -129,5 +139,5 @@ def format_workload(workload: Workload) -> str:
 
 
 def disk_bytes(spec: VmSpec) -> int:
-    """Of the disk that the guest uses: the VM's first, if it uses one."""
+    """Return the size of the disk that the guest uses, or 0 if its workload uses none."""
     return spec.disks[0].size_bytes if spec.disks and spec.workload.name in DISK_WORKLOADS else 0

@@ -17,13 +17,13 @@ def test_a_workload_is_a_name_and_what_it_sets() -> None:
     ("text", "says"),
     [
         ("", "choose one of idle"),
-        ("hotpsot", "no workload 'hotpsot'"),
+        ("hotpsot", "unknown workload 'hotpsot'"),
         ("Idle", "choose one of idle"),
-        ("hotspot:", "ends in a colon"),
-        ("hotspot:rate", "no setting of a workload"),
-        ("hotspot:speed=1MB/s", "no setting of a workload"),
-        ("hotspot:rate=1MB/s,", "no setting of a workload"),
-        ("hotspot:rate=1MB/s,rate=2MB/s", "sets rate twice"),
+        ("hotspot:", "trailing colon"),
+        ("hotspot:rate", "invalid workload setting"),
+        ("hotspot:speed=1MB/s", "invalid workload setting"),
+        ("hotspot:rate=1MB/s,", "invalid workload setting"),
+        ("hotspot:rate=1MB/s,rate=2MB/s", "rate is set twice"),
         ("hotspot:rate=fast", "such as 50MB/s"),
         ("hotspot:set=-1MiB", "negative"),
     ],
@@ -50,11 +50,11 @@ def test_a_guest_with_a_disk_has_its_rate_in_operations_and_its_block() -> None:
 @pytest.mark.parametrize(
     ("text", "says"),
     [
-        ("ledger:entry=100", "a multiple of 512 bytes is wanted"),
-        ("ledger:entry=128KiB", "up to 65536"),
-        ("ledger:page=4096", "no setting of a workload"),
-        ("database:page=512", "a multiple of 4096 bytes is wanted"),
-        ("ledger:rate=9999999999999999999/s", "choose a smaller rate"),
+        ("ledger:entry=100", "expected a multiple of 512 bytes"),
+        ("ledger:entry=128KiB", "at most 65536"),
+        ("ledger:page=4096", "invalid workload setting"),
+        ("database:page=512", "expected a multiple of 4096 bytes"),
+        ("ledger:rate=9999999999999999999/s", "must be at most"),
     ],
 )
 def test_a_block_that_no_disk_takes_is_refused(text: str, says: str) -> None:

@@ -5,7 +5,7 @@ import sys
 
 PROGRAM = """
 from concurrent.futures import ThreadPoolExecutor
-from agent.io import heap
+from agent.io import malloc
 
 def resident_mib():
     return int(open("/proc/self/statm").read().split()[1]) // 256
@@ -30,8 +30,8 @@ def grown_mib(before: str = "", after: str = "") -> int:
 
 
 def test_a_thread_uses_what_another_has_freed() -> None:
-    assert grown_mib(before="heap.share_among_threads()") < 16 < grown_mib()
+    assert grown_mib(before="malloc.share_among_threads()") < 16 < grown_mib()
 
 
 def test_what_is_free_in_the_middle_of_the_heap_goes_back() -> None:
-    assert grown_mib(after="heap.trim()") < 16 < grown_mib()
+    assert grown_mib(after="malloc.trim()") < 16 < grown_mib()
