@@ -2,6 +2,9 @@
 
 Until it has consented it may end the attempt alone, and its guest runs on. From the consent on it
 waits, guest paused, for what the coordinator's store has decided: it asks, it never guesses.
+
+This module has the transitions and the switchover. `precopy` decides the copy rounds, and
+`postcopy.source` serves the pages that a post-copy leaves behind.
 """
 
 from dataclasses import replace
@@ -11,7 +14,10 @@ from agent.actions import (
     CloseAttempt,
     Connect,
     DestroyVm,
+    DigestMemory,
+    Note,
     SayToPeer,
+    SendLastPages,
     SetHolds,
     Tell,
 )
@@ -38,11 +44,9 @@ from agent.migration.context import (
     gave_up,
 )
 from agent.migration.postcopy.events import AfterCommit, MapDrawn, OpenPull, PullServed
-from agent.migration.postcopy.source import committed, listing, pause, serve
+from agent.migration.postcopy.source import committed, late, listing, serve
+from agent.migration.precopy import another, decision_on, landed, resume, stamped, unthrottled
 from agent.migration.reconnect_events import CopyBroke
-from agent.migration.source_progress import progress
-from agent.migration.source_reconnect import landed, resume, stamped
-from agent.migration.source_rounds import another, decision_on, unthrottled
 from agent.migration.source_states import (
     AwaitingState,
     BeforeConsent,
@@ -70,32 +74,27 @@ from agent.migration.source_states import (
     Switch,
     Switching,
     Trip,
+    progress,
     step_of,
 )
-from agent.migration.source_switchover import (
-    consent,
-    consented,
-    digested,
-    last_pages_sent,
-    opened,
-    received,
-    recounted,
-    stood,
-)
 from agent.policies import Another, Failed, PostCopy, Stop
-from agent.vm.holds import released
+from agent.vm.holds import held, released
 from protocol.messages import (
     Abandoned,
+    Consented,
     Decided,
+    DeviceState,
     Ended,
     Migrate,
+    OpenStorage,
+    Part,
     RoundEnded,
     RoundReceived,
     StateReceived,
     StopDecided,
     StorageOpened,
 )
-from protocol.names import Decision, Epoch, Hold, NetworkName, Step
+from protocol.names import AttemptId, Decision, Epoch, Hold, NetworkName, Step, Verify
 
 DIFFERS = "The target's memory differs from the source's; the guest runs on where it was."
 
@@ -149,7 +148,12 @@ def step(state: State, event: Event, order: Migrate, here: Here, now: float) -> 
             return last_pages_sent(state, event, order, here)
         case Digesting(), MemoryDigested():
             return digested(state, event, order)
-        case Listing(), _ if (listed := listing(state, event, order, here, now)) is not None:
+        case Listing(trip, since_s, ready=True), LeaderHeard():
+            return _pause(replace(trip, waited_s=trip.waited_s + now - since_s), order, here, now)
+        case Listing(), _ if (listed := listing(state, event, order, here)) is not None:
+            match listed:
+                case Listing(trip, ready=True), () if here.linked:
+                    return _pause(trip, order, here, now)
             return listed
         case AwaitingState(), PeerSaid(_, StateReceived(_, digest, verify_s)):
             if digest != state.switch.digest:
@@ -300,18 +304,9 @@ def _stopped(trip: Trip, order: Migrate, here: Here, now: float) -> Next:
         return Listing(calm, now), (told, *freed, OpenPull(order.attempt, rates))
     if not here.linked:
         return Ready(calm, now), (told, *freed)
-    after, actions = pause(calm, order, here, now)
+    after, actions = _pause(calm, order, here, now)
     warned = SayToPeer(order.attempt, StopDecided(order.attempt))
     return after, (warned, told, *actions, *freed)
-
-
-def _paused(switch: Switch, paused: GuestPaused, order: Migrate, here: Here, now: float) -> Next:
-    """S8 began when the guest was told, since it ran on until then."""
-    told_s = max(switch.part_s, now - paused.pause_s)
-    switch = replace(switch, steps=paused.steps, part_s=told_s)
-    if paused.unanswered:
-        return Draining(switch, paused.unanswered), ()
-    return stood(switch, order, here, now)
 
 
 def _give_up(
@@ -341,3 +336,144 @@ def _let_go(
     if lost:
         return close
     return (SetHolds(order.vm, epoch, released(here.holds, Hold.ATTEMPT)), *close)
+
+
+# ---- Switchover (S8 to S11)
+#
+# The guest is paused, so everything that can overlap with the last pages does. If the memory is not
+# verified and the VM has no files on shared storage, one message carries the device state (S9) and
+# the request to open storage (S10). The target answers once, when it has all pages.
+
+
+def _pause(trip: Trip, order: Migrate, here: Here, now: float) -> Next:
+    """Pause the guest (S8), in pre-copy and post-copy alike."""
+    hold = SetHolds(order.vm, order.epoch, held(here.holds, Hold.ATTEMPT))
+    return Pausing(Switch(trip, now, now)), (hold,)
+
+
+def _paused(switch: Switch, paused: GuestPaused, order: Migrate, here: Here, now: float) -> Next:
+    """S8 began when the guest was told, since it ran on until then."""
+    told_s = max(switch.part_s, now - paused.pause_s)
+    switch = replace(switch, steps=paused.steps, part_s=told_s)
+    if paused.unanswered:
+        return Draining(switch, paused.unanswered), ()
+    return stood(switch, order, here, now)
+
+
+def stood(switch: Switch, order: Migrate, here: Here, now: float) -> Next:
+    """S9: the guest stands still, and nothing of it is under way to its disk."""
+    switch = switch.ended(now, ("pause", now - switch.part_s))
+    number, rate = len(switch.trip.rounds), order.rate_on(switch.trip.network)
+    told = progress(order, here, Step.LAST_PAGES, switch.trip)
+    if switch.trip.post_copy:
+        return _leave_behind(switch, order, here, told)
+    last = SendLastPages(order.attempt, number, order.verify, rate)
+    if order.verify is not Verify.OFF or here.has_files:
+        return SendingLast(switch), (last, told)
+    switch = replace(switch, at_once=True)
+    device = DeviceState(
+        order.attempt, order.vm, order.epoch, number, switch.steps, b"", with_storage=True
+    )
+    return SendingLast(switch), (last, SayToPeer(order.attempt, device), told)
+
+
+def _leave_behind(switch: Switch, order: Migrate, here: Here, told: Tell) -> Next:
+    """S9 of a post-copy goes on beside all that follows: the commit comes before the pages, and the
+    target lets the guest go once it has both. What is to be verified is so first, as in pre-copy.
+    """
+    sends = late(switch.trip, order)
+    if order.verify is not Verify.OFF:
+        return Digesting(switch), (sends, DigestMemory(order.attempt, order.verify), told)
+    if switch.trip.opened:
+        after, actions = consent(switch, order, here)
+        return after, (*actions, sends, told)
+    opens = progress(order, here, Step.STORAGE, switch.trip)
+    return OpeningStorage(switch), (sends, told, opens, _open(order))
+
+
+def last_pages_sent(state: SendingLast, sent: LastPagesSent, order: Migrate, here: Here) -> Next:
+    switch, record = state.switch, sent.record
+    trip = replace(switch.trip, rounds=(*switch.trip.rounds, record))
+    switch = replace(switch, trip=trip, digest=sent.digest, verify_s=sent.verify_s)
+    if state.opened:
+        return consent(switch, order, here)
+    if switch.at_once:
+        return OpeningStorage(switch), ()
+    ended = SayToPeer(order.attempt, RoundEnded(order.attempt, record.round, record.pages))
+    device = DeviceState(
+        order.attempt, order.vm, order.epoch, record.round, switch.steps, sent.digest
+    )
+    return AwaitingState(switch), (ended, SayToPeer(order.attempt, device))
+
+
+def digested(state: Digesting, taken: MemoryDigested, order: Migrate) -> Next:
+    switch = replace(state.switch, digest=taken.digest, verify_s=taken.verify_s)
+    number = len(switch.trip.rounds)
+    device = DeviceState(order.attempt, order.vm, order.epoch, number, switch.steps, taken.digest)
+    return AwaitingState(switch), (SayToPeer(order.attempt, device),)
+
+
+def received(state: AwaitingState, verify_s: float, order: Migrate, here: Here, now: float) -> Next:
+    """The target has all pages that it is to have, and they are what they were here."""
+    switch = state.switch
+    verify_s += switch.verify_s
+    last_pages = ("last pages", now - switch.part_s - verify_s)
+    parts = (last_pages, ("verify", verify_s)) if switch.digest else (last_pages,)
+    switch = switch.ended(now, *parts)
+    told = progress(order, here, Step.STORAGE, switch.trip)
+    return OpeningStorage(switch), (told, _open(order))
+
+
+def opened(state: SendingLast | OpeningStorage, order: Migrate, here: Here, now: float) -> Next:
+    """Nothing is left to do but to decide, once it is known here, too, what was sent."""
+    switch, waited_s = state.switch, now - state.switch.part_s
+    if switch.at_once:  # S10 went on beside the pages
+        switch = switch.ended(now, ("last pages", waited_s), ("storage", 0.0))
+    else:
+        switch = switch.ended(now, ("storage", waited_s))
+    if isinstance(state, SendingLast):
+        return SendingLast(switch, opened=True), ()
+    return consent(switch, order, here)
+
+
+def consent(switch: Switch, order: Migrate, here: Here) -> Next:
+    """The point of no return, if there is anybody to hear it."""
+    if not here.linked:
+        return Consenting(switch), ()
+    given = Note("info", words_of_consent(order.attempt), order.vm)
+    return Deciding(switch), (consented(switch, order, here), given)
+
+
+def words_of_consent(attempt: AttemptId) -> str:
+    """What the log says from then on: whoever looks into a lost hand-over finds who was asked."""
+    return f"All of attempt {attempt} has arrived: the coordinator decides."
+
+
+def consented(switch: Switch, order: Migrate, here: Here) -> Tell:
+    return Tell(
+        Consented(
+            here.cluster,
+            here.term,
+            here.incarnation,
+            order.attempt,
+            order.vm,
+            order.epoch,
+        )
+    )
+
+
+def recounted(ended: Ended, switch: Switch, now: float) -> Ended:
+    """With all that is for the record alone: while the guest stood still it was not told."""
+    trip, waited = switch.trip, Part("commit", max(0.0, now - switch.part_s))
+    return replace(
+        ended,
+        parts=(*switch.parts, waited),
+        verified=True if switch.digest and not trip.post_copy else None,
+        rounds=trip.rounds,
+        stop_reason=trip.stop_reason,
+        waited_s=trip.waited_s,
+    )
+
+
+def _open(order: Migrate) -> Action:
+    return SayToPeer(order.attempt, OpenStorage(order.attempt, order.epoch))

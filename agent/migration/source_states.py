@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
-from agent.actions import Action
+from agent.actions import Action, Tell
 from agent.config import Limits
 from agent.events import (
     Connected,
@@ -18,11 +18,11 @@ from agent.events import (
     RoundSent,
     VmDestroyed,
 )
-from agent.migration.context import DeadlinePassed, LeaderHeard, Move, VmLost, mermaid
+from agent.migration.context import DeadlinePassed, Here, LeaderHeard, Move, VmLost, mermaid
 from agent.migration.postcopy.events import SourcePullEvent
 from agent.migration.reconnect_events import CopyBroke, Reconnected
 from agent.policies import Another
-from protocol.messages import Decided, Ended, GaveUp, Part, RoundRecord
+from protocol.messages import Decided, Ended, GaveUp, Migrate, Part, Progress, RoundRecord
 from protocol.names import NetworkName, Step
 
 NOTHING_ASKED = Another("Nothing was asked yet.")
@@ -283,6 +283,33 @@ def step_of(state: State) -> Step:
         case Landing(trip) if len(trip.rounds) == 1:
             return Step.FIRST_ROUND
     return STEPS[type(state)]
+
+
+def progress(
+    order: Migrate,
+    here: Here,
+    at: Step,
+    trip: Trip,
+    record: RoundRecord | None = None,
+    reason: str = "",
+    moved_pages: int = 0,
+    parts: tuple[Part, ...] = (),
+) -> Tell:
+    return Tell(
+        Progress(
+            here.cluster,
+            here.term,
+            here.incarnation,
+            order.attempt,
+            at,
+            trip.network,
+            here.pages_total,
+            sum(done.pages for done in trip.rounds) + moved_pages,
+            record,
+            reason,
+            parts,
+        )
+    )
 
 
 def throttle_of(state: State) -> float:

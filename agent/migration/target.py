@@ -9,11 +9,13 @@ from dataclasses import replace
 from agent import actions as deeds
 from agent.actions import (
     Action,
+    Announce,
     CloseAttempt,
     CloseStorage,
     DestroyVm,
     DigestMemory,
     SayToPeer,
+    SetHolds,
     Tell,
 )
 from agent.events import (
@@ -45,14 +47,13 @@ from agent.migration.postcopy.events import (
     CountMissing,
     LateLanded,
     MissingCounted,
+    PullPages,
     PunchPages,
 )
 from agent.migration.postcopy.target import (
     awaits_late,
     compared,
     pull,
-    resumed,
-    resuming,
     takes_names,
     why_not_missing,
 )
@@ -72,6 +73,7 @@ from agent.migration.target_states import (
     Opening,
     Prepared,
     Preparing,
+    Pull,
     Pulling,
     Received,
     Receiving,
@@ -82,14 +84,17 @@ from agent.migration.target_states import (
     patience_s,
     step_of,
 )
+from agent.vm.holds import released
 from protocol.messages import (
     Abandoned,
     Decided,
     DeviceState,
+    Ended,
     MissingNamed,
     MissingPages,
     MissingTaken,
     OpenStorage,
+    Part,
     Reserve,
     Reserved,
     RoundEnded,
@@ -98,7 +103,7 @@ from protocol.messages import (
     StopDecided,
     StorageOpened,
 )
-from protocol.names import Decision, Epoch, Verify
+from protocol.names import Decision, Epoch, Hold, Verify
 
 OfTheEdge = (
     ReserveDone
@@ -247,9 +252,9 @@ def _after_prepared(
             ended = carried_out(decided, here, False)
             if lost:
                 return Done(ended), (CloseAttempt(order.attempt), Tell(ended))
-            return resuming(ended, decided.epoch, missing, order, here, now)
+            return _resuming(ended, decided.epoch, missing, order, here, now)
         case Resuming(pull=pulled), GuestResumed() if pulled is None or not pulled.awaits_late:
-            return resumed(state, order, here, now - event.ago_s)
+            return _resumed(state, order, here, now - event.ago_s)
         case GivenUp(told), VmDestroyed() | VmLost():
             return GivenUp(told, cleared=True), ()
         case GivenUp(told), LeaderHeard():
@@ -274,7 +279,10 @@ def _after_prepared(
             raise IllegalEvent(state, event)
         case ((Prepared() | Resuming() | Pulling()), _) if isinstance(event, OfTheEdge):
             raise IllegalEvent(state, event)
-        case ((Resuming() | Pulling()), _):
+        case ((Resuming(ended) | Pulling(ended)), VmLost()):
+            ended = replace(ended, term=here.term)
+            return Done(ended), (CloseAttempt(order.attempt), Tell(ended))
+        case ((Resuming(pull=Pull()) | Pulling()), _):
             return pull(state, event, order, here, now)
     return state, ()
 
@@ -309,6 +317,30 @@ def _all_here(are_open: bool, order: Reserve) -> Next:
 def _open(order: Reserve) -> Action:
     """Under the epoch that every end of the attempt leads to, from here on."""
     return deeds.OpenStorage(order.attempt, order.vm, Epoch(order.epoch + 1))
+
+
+def _resuming(
+    ended: Ended, epoch: Epoch, missing: Missing | None, order: Reserve, here: Here, now: float
+) -> Next:
+    """S12: the VM is this node's. Its guest goes on at once, or when it is known which pages it
+    lacks.
+    """
+    release = SetHolds(order.vm, epoch, released(here.holds, Hold.ATTEMPT))
+    if missing is None:
+        return Resuming(ended, epoch, now), (release,)
+    state = Resuming(ended, epoch, now, Pull(missing.pages, awaits_late=not missing.has_late))
+    pulls = PullPages(order.attempt)
+    return state, (release, pulls) if missing.has_late else (pulls,)
+
+
+def _resumed(state: Resuming, order: Reserve, here: Here, at_s: float) -> Next:
+    """S12 was over at `at_s`; the attempt goes on until the last page is here."""
+    parts = (*state.ended.parts, Part("resume", max(0.0, at_s - state.since_s)))
+    ended = replace(state.ended, term=here.term, parts=parts)
+    announce = Announce(order.vm, state.epoch)
+    if state.pull is not None and not state.pull.is_done:
+        return Pulling(ended, state.epoch, state.pull), (announce,)
+    return Done(ended), (announce, CloseAttempt(order.attempt), Tell(ended))
 
 
 def _give_up(

@@ -2,8 +2,10 @@
 
 import asyncio
 import contextlib
+import ssl
+import threading
 from collections.abc import Awaitable, Callable
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 
 from agent.actions import Connect, DigestMemory, SendLastPages, SendRound
@@ -14,7 +16,7 @@ from agent.memory.image_cache import Hashes
 from agent.memory.io import image_cache
 from agent.memory.io.dirty_tracker import DirtyTracker, why_untracked
 from agent.memory.io.hot_page_tracker import sparing
-from agent.memory.page_runs import Runs, union
+from agent.memory.page_runs import Runs, no_runs, union
 from agent.migration.io import handshake
 from agent.migration.io.control_stream import Talk
 from agent.migration.io.dialer import Streams, open_again, open_streams
@@ -22,7 +24,6 @@ from agent.migration.io.dirty_pages import DirtyPages
 from agent.migration.io.interrupted_round import BrokenOff, with_parts
 from agent.migration.io.nic_counters import Meter
 from agent.migration.io.send_round import Pass, send_pass
-from agent.migration.io.source_context import Outgoing, PassJob
 from agent.migration.postcopy.events import MapDrawn, OpenPull, SendLate
 from agent.migration.postcopy.io.final_scan import LastLook
 from agent.migration.postcopy.io.source import Serving
@@ -30,15 +31,63 @@ from agent.migration.postcopy.wire import missing_besides, missing_of, missing_p
 from agent.migration.reconnect_events import CopyBroke, Reconnect, Reconnected
 from agent.migration.stream.io.codecs import encoders_for
 from agent.migration.stream.io.sender import PageSender
+from agent.migration.stream.io.sender import RoundSent as PartSent
 from agent.migration.stream.io.tls_certificate import Credentials
 from agent.vm.io.registry import Vms
 from agent.vm.io.worker_handle import VmWorker
 from protocol.errors import ClusterError, NotReady, PeerUnreachable
+from protocol.io.threads import WorkThread
 from protocol.messages import MigrationMessage, RoundRecord
+from protocol.migration_options import Travel
 from protocol.names import AttemptId, NetworkName, Verify, VmName, VmSpec
 
 PROGRESS_EVERY_S = 0.2
 GONE = "the VM is gone from the source."
+
+
+PassJob = asyncio.Future[RoundRecord]
+
+
+@dataclass(slots=True)
+class Outgoing:
+    """One attempt, seen from the source. `dirty`: pages written since they were last sent.
+
+    `turn`: which of its connections counts. `broken`: the one whose round has to go on, until there
+    is a next; `parts`: what such ones had sent.
+    """
+
+    vm: VmName
+    travel: Travel
+    stop: threading.Event = field(default_factory=threading.Event)
+    thread: WorkThread = field(default_factory=lambda: WorkThread("passes"))
+    """Where its passes are sent and its guest's writes are looked for, one after the other."""
+
+    job: asyncio.Task[None] | None = None
+    pass_job: PassJob | None = None
+    talk: Talk | None = None
+    sender: PageSender | None = None
+    tracker: DirtyTracker | None = None
+    dirty: DirtyPages | None = None
+    order: Connect | None = None
+    trust: ssl.SSLContext | None = None
+    """Whom its connections may be with, where they are encrypted."""
+
+    serving: Serving | None = None
+    named: Runs = field(default_factory=no_runs)
+    """What the target was told that it will lack, before the pause."""
+
+    leaves_by: frozenset[str] = frozenset()
+    """The addresses of this node from which its pages travel."""
+
+    turn: int = 0
+    pass_s: float = 0.0
+    broken: BrokenOff | None = None
+    parts: list[PartSent] = field(default_factory=list)
+
+    def least(self, rate_bytes_per_s: int) -> int:
+        """The lower of what is asked for a pass and for all; 0 is no limit."""
+        rates = (rate_bytes_per_s, self.travel.rate_bytes_per_s)
+        return min((rate for rate in rates if rate), default=0)
 
 
 class Source:

@@ -6,9 +6,9 @@ and only the pages stay, until the target has them all or will never ask again.
 
 from dataclasses import replace
 
-from agent.actions import CloseAttempt, DestroyVm, SayToPeer, SetHolds, Tell
+from agent.actions import CloseAttempt, DestroyVm, SayToPeer, Tell
 from agent.events import PeerSaid, VmDestroyed
-from agent.migration.context import DeadlinePassed, Here, LeaderHeard, VmLost
+from agent.migration.context import DeadlinePassed, Here, VmLost
 from agent.migration.postcopy.events import (
     EndGuest,
     MapDrawn,
@@ -21,19 +21,17 @@ from agent.migration.postcopy.events import (
     ServePages,
     Superseded,
 )
-from agent.migration.source_progress import progress
 from agent.migration.source_states import (
     Done,
     Event,
     Leaving,
     Listing,
     Next,
-    Pausing,
     Serving,
     Switch,
     Trip,
+    progress,
 )
-from agent.vm.holds import held
 from protocol.messages import (
     Ended,
     Migrate,
@@ -44,22 +42,18 @@ from protocol.messages import (
     RoundRecord,
     StorageOpened,
 )
-from protocol.names import Hold, Step, Verify
+from protocol.names import Step, Verify
 
 LATE_S = 0.001
 """A run of pages that lie apart is taken out of memory in microseconds, and there are hundreds."""
 
 
-def pause(trip: Trip, order: Migrate, here: Here, now: float) -> Next:
-    """S8, in whatever migration."""
-    hold = SetHolds(order.vm, order.epoch, held(here.holds, Hold.ATTEMPT))
-    return Pausing(Switch(trip, now, now)), (hold,)
-
-
-def listing(state: Listing, event: Event, order: Migrate, here: Here, now: float) -> Next | None:
+def listing(state: Listing, event: Event, order: Migrate, here: Here) -> Next | None:
     """S7: what is dirty already goes out of the target's memory, and S10 is over where no other
     node has to let go of a disk and nothing is compared, before the guest is paused. None: as in
     every state before the consent.
+
+    The caller pauses the guest once the state is `ready` and a leader is connected.
     """
     match event:
         case MapDrawn(_, parts):
@@ -67,26 +61,17 @@ def listing(state: Listing, event: Event, order: Migrate, here: Here, now: float
             return state, tuple(SayToPeer(order.attempt, message) for message in named)
         case PeerSaid(_, MissingTaken(_, pages, reason)) if not state.opening:
             if reason:
-                return _ready(replace(state, trip=_without(state.trip, reason)), order, here, now)
+                return replace(state, trip=_without(state.trip, reason), ready=True), ()
             if pages and not state.again:  # that took long, and the guest went on writing
                 return replace(state, again=True), (NameAgain(order.attempt),)
             if here.has_files or order.verify is not Verify.OFF:
-                return _ready(state, order, here, now)
+                return replace(state, ready=True), ()
             opens = SayToPeer(order.attempt, OpenStorage(order.attempt, order.epoch))
             return replace(state, opening=True), (opens,)
         case PeerSaid(_, StorageOpened()) if state.opening:
-            opened = replace(state, trip=replace(state.trip, opened=True), opening=False)
-            return _ready(opened, order, here, now)
-        case LeaderHeard() if state.ready:
-            waited_s = state.trip.waited_s + now - state.since_s
-            return pause(replace(state.trip, waited_s=waited_s), order, here, now)
+            trip = replace(state.trip, opened=True)
+            return replace(state, trip=trip, opening=False, ready=True), ()
     return None
-
-
-def _ready(state: Listing, order: Migrate, here: Here, now: float) -> Next:
-    if here.linked:
-        return pause(state.trip, order, here, now)
-    return replace(state, ready=True), ()
 
 
 def _without(trip: Trip, reason: str) -> Trip:

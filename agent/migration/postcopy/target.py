@@ -7,8 +7,8 @@ source that is gone takes the missing pages along, and with them the VM, which i
 from dataclasses import replace
 from typing import TypeGuard
 
-from agent.actions import Action, Announce, CloseAttempt, DigestMemory, SetHolds, Tell
-from agent.migration.context import DeadlinePassed, Here, VmLost
+from agent.actions import Action, CloseAttempt, DigestMemory, SetHolds, Tell
+from agent.migration.context import DeadlinePassed, Here
 from agent.migration.postcopy.events import (
     LateLanded,
     LoseVm,
@@ -16,7 +16,6 @@ from agent.migration.postcopy.events import (
     PullBroke,
     PullDone,
     PullJoined,
-    PullPages,
 )
 from agent.migration.target_states import (
     Digesting,
@@ -35,7 +34,7 @@ from agent.migration.target_states import (
 )
 from agent.vm.holds import released
 from protocol.messages import Ended, Part, Reserve
-from protocol.names import Epoch, Hold
+from protocol.names import Hold
 
 
 def why_not_missing(reason: str) -> str:
@@ -58,20 +57,6 @@ def compared(missing: Missing, order: Reserve) -> Next:
     return Digesting(missing), (digests,) if missing.has_late else ()
 
 
-def resuming(
-    ended: Ended, epoch: Epoch, missing: Missing | None, order: Reserve, here: Here, now: float
-) -> Next:
-    """S12: the VM is this node's. Its guest goes on at once, or when it is known which pages it
-    lacks.
-    """
-    release = SetHolds(order.vm, epoch, released(here.holds, Hold.ATTEMPT))
-    if missing is None:
-        return Resuming(ended, epoch, now), (release,)
-    state = Resuming(ended, epoch, now, Pull(missing.pages, awaits_late=not missing.has_late))
-    pulls = PullPages(order.attempt)
-    return state, (release, pulls) if missing.has_late else (pulls,)
-
-
 def _known(state: Resuming, pages: int, order: Reserve, here: Here, now: float) -> Next:
     """S9 took longer than the commit."""
     assert state.pull is not None
@@ -81,22 +66,9 @@ def _known(state: Resuming, pages: int, order: Reserve, here: Here, now: float) 
     return Resuming(ended, state.epoch, now, pulled), (release,)
 
 
-def resumed(state: Resuming, order: Reserve, here: Here, at_s: float) -> Next:
-    """S12 was over at `at_s`; the attempt goes on until the last page is here."""
-    parts = (*state.ended.parts, Part("resume", max(0.0, at_s - state.since_s)))
-    ended = replace(state.ended, term=here.term, parts=parts)
-    announce = Announce(order.vm, state.epoch)
-    if state.pull is not None and not state.pull.is_done:
-        return Pulling(ended, state.epoch, state.pull), (announce,)
-    after, actions = _over(ended, order)
-    return after, (announce, *actions)
-
-
 def pull(state: Resuming | Pulling, event: Event, order: Reserve, here: Here, now: float) -> Next:
     """What happens between the commit and the last page."""
     ended, pulled = replace(state.ended, term=here.term), state.pull
-    if isinstance(event, VmLost):
-        return _over(ended, order)
     if pulled is None or pulled.is_done:
         return state, ()
     match event:

@@ -17,6 +17,10 @@ from agent.actions import (
 from agent.config import Limits
 from agent.events import (
     Connected,
+    DiskFlows,
+    DiskGone,
+    DiskRefused,
+    DiskStuck,
     GuestPaused,
     GuestResumed,
     GuestSettled,
@@ -37,9 +41,9 @@ from agent.migration.postcopy.events import (
     PullServed,
     Superseded,
 )
+from agent.migration.precopy import RESUMES_MAX
 from agent.migration.reconnect_events import CopyBroke, Reconnected
-from agent.migration.source import begin, step
-from agent.migration.source_reconnect import RESUMES_MAX
+from agent.migration.source import begin, step, words_of_consent
 from agent.migration.source_states import (
     MOVES,
     AwaitingState,
@@ -55,6 +59,7 @@ from agent.migration.source_states import (
     Landing,
     Leaving,
     Listing,
+    OfTheEdge,
     OpeningStorage,
     Pausing,
     Ready,
@@ -64,10 +69,12 @@ from agent.migration.source_states import (
     State,
     Switch,
     Trip,
+    deadline_s,
     diagram,
     step_of,
 )
-from agent.migration.source_switchover import words_of_consent
+from agent.storage import reports
+from agent.vm.registry import Stopped, Vms
 from protocol.messages import (
     Abandoned,
     Consented,
@@ -79,6 +86,7 @@ from protocol.messages import (
     MissingPages,
     MissingTaken,
     OpenStorage,
+    Part,
     Progress,
     RoundEnded,
     RoundReceived,
@@ -87,7 +95,7 @@ from protocol.messages import (
     StorageOpened,
 )
 from protocol.names import AttemptId, Decision, Epoch, Hold, Step, Verify
-from tests.agent.ground import CLUSTER, CSV, LAN, TERM, VM, here, life, member
+from tests.agent.ground import CLUSTER, CSV, LAN, SPEC, TERM, VM, here, life, member
 from tests.agent.machines import declared, meet_all
 
 A, E = AttemptId(3), Epoch(4)
@@ -398,3 +406,181 @@ def test_until_the_consent_an_abort_gives_the_guest_back_under_its_new_epoch(sta
     assert SayToPeer(A, Abandoned(A, "the target died")) in actions
     assert SetHolds(VM, Epoch(5), Hold.OPERATOR) in actions, "only the attempt's own hold goes"
     assert actions[-1] == Tell(after.ended)
+
+
+# ---- How an attempt ends
+
+
+def test_after_the_consent_nothing_but_the_decision_ends_it() -> None:
+    state = Deciding(SWITCH)
+    for event in EVENTS:
+        if isinstance(event, Decided | OfTheEdge):
+            continue
+        after, actions = step(state, event, ORDER, here(holds=Hold.ATTEMPT), 2.0)
+        assert isinstance(after, Deciding)
+        assert not any(isinstance(action, SetHolds | DestroyVm) for action in actions)
+
+
+def test_the_consent_is_told_again_to_a_leader_who_may_not_have_heard_it() -> None:
+    _, actions = step(Deciding(SWITCH), LeaderHeard(), ORDER, here(), 2.0)
+
+    (said,) = actions
+    assert isinstance(said, Tell)
+    assert isinstance(said.message, Consented)
+
+
+def test_an_abort_after_the_consent_lets_the_guest_run_on_here() -> None:
+    after, actions = step(Deciding(SWITCH), ABORTED, ORDER, here(holds=Hold.ATTEMPT), 1.5)
+
+    assert actions[:2] == (SetHolds(VM, Epoch(5), Hold.NONE), CloseAttempt(A))
+    assert isinstance(after, Done)
+    assert after.ended.parts == (*SWITCH.parts, Part("commit", 0.5))
+
+
+def test_a_consent_that_nobody_could_hear_is_not_given() -> None:
+    opened = PeerSaid(A, StorageOpened(A))
+
+    state, actions = step(OpeningStorage(SWITCH), opened, ORDER, here(linked=False), 1.1)
+    assert (type(state), actions) == (Consenting, ())
+    state, actions = step(state, LeaderHeard(), ORDER, here(), 1.2)
+    assert isinstance(state, Deciding)
+
+
+def test_memory_that_differs_is_never_handed_over() -> None:
+    differs = PeerSaid(A, StateReceived(A, b"x", 0.0))
+
+    state, actions = step(AwaitingState(SWITCH), differs, ORDER, here(holds=Hold.ATTEMPT), 1.1)
+
+    assert isinstance(state, GivenUp)
+    assert "memory differs" in state.told.reason
+    assert SetHolds(VM, E, Hold.NONE) in actions
+
+
+def test_without_a_digest_nothing_is_claimed_to_be_verified() -> None:
+    blind = replace(SWITCH, digest=b"")
+    same = PeerSaid(A, StateReceived(A, b"", 0.0))
+
+    state, _ = step(AwaitingState(blind), same, ORDER, here(), 1.1)
+    state, _ = step(state, PeerSaid(A, StorageOpened(A)), ORDER, here(), 1.2)
+    state, _ = step(state, COMMITTED, ORDER, here(), 1.3)
+
+    assert isinstance(state, Leaving)
+    assert state.ended.verified is None
+
+
+def test_a_guest_does_not_wait_for_ever_for_a_target_that_says_nothing() -> None:
+    assert deadline_s(Copying(TRIP), Limits()) == float("inf")
+    assert deadline_s(AwaitingState(SWITCH), Limits(switch_max_s=30.0)) == 31.0
+    assert deadline_s(Deciding(SWITCH), Limits()) == float("inf"), "the decision has no deadline"
+
+    state, actions = step(
+        AwaitingState(SWITCH), DeadlinePassed(), ORDER, here(holds=Hold.ATTEMPT), 31.0
+    )
+    assert isinstance(state, GivenUp)
+    assert SetHolds(VM, E, Hold.NONE) in actions
+
+
+def test_a_target_that_speaks_out_of_turn_is_left() -> None:
+    state, _ = step(Copying(TRIP), PeerSaid(A, StorageOpened(A)), ORDER, here(), 1.0)
+
+    assert isinstance(state, GivenUp)
+    assert state.told.reason == "The target said StorageOpened out of turn."
+
+
+def test_giving_up_is_told_again_until_the_row_says_so() -> None:
+    given_up = GivenUp(TOLD)
+
+    _, actions = step(given_up, LeaderHeard(), ORDER, here(), 2.0)
+    assert actions == (Tell(TOLD),)
+    after, actions = step(given_up, ABORTED, ORDER, here(), 2.0)
+    assert isinstance(after, Done)
+    assert actions[0] == SetHolds(VM, Epoch(5), Hold.NONE)
+
+
+# ---- Draining disk requests after the pause (S8)
+
+
+def test_a_guest_whose_disk_has_not_answered_all_is_not_moved_before_it_has() -> None:
+    paused = here(holds=Hold.ATTEMPT)
+    state, actions = step(
+        Pausing(SWITCH), GuestPaused(VM, 9, 0.001, unanswered=2), ORDER, paused, 1.1
+    )
+    told = replace(SWITCH, part_s=1.1 - 0.001)
+    assert (state, actions) == (Draining(told, 2), ()), "it began when the guest was told"
+
+    state, actions = step(state, GuestSettled(VM), ORDER, paused, 1.5)
+    assert isinstance(state, SendingLast)
+    assert SendLastPages(A, 1, Verify.FULL) in actions
+
+
+def test_storage_that_is_busy_ends_the_attempt_and_the_guest_runs_on() -> None:
+    paused, draining = here(holds=Hold.ATTEMPT), Draining(SWITCH, 2)
+    assert deadline_s(draining, Limits()) == SWITCH.asked_s + Limits().drain_max_s
+
+    state, actions = step(draining, DeadlinePassed(), ORDER, paused, 6.0)
+
+    assert isinstance(state, GivenUp)
+    assert state.told.step is Step.PAUSE
+    assert "2 requests to the disk of sql01 were not answered within 5 s" in state.told.reason
+    assert actions[0] == SetHolds(VM, E, Hold.NONE)
+
+
+def test_a_disk_that_does_not_answer_holds_its_guest_until_it_does() -> None:
+    vms = Vms()
+    vms.start(VM, E, SPEC)
+    vms.created(VM)
+
+    note, holds = vms.disk_turned(DiskStuck(VM, "No path to the disk is left."))
+    assert "No path to the disk is left." in note.text  # type: ignore[union-attr]
+    assert holds == SetHolds(VM, E, Hold.FAULT)
+    assert vms.disk_turned(DiskStuck(VM, "again")) == [], "it is said once"
+
+    _, holds = vms.disk_turned(DiskFlows(VM))
+    assert holds == SetHolds(VM, E, Hold.NONE)
+    assert vms.disk_turned(DiskFlows(VM)) == []
+
+
+def test_the_fault_of_a_disk_leaves_the_holds_of_others() -> None:
+    vms = Vms()
+    vms.start(VM, E, SPEC)
+    vms.created(VM)
+    vms.carry(SetHolds(VM, E, Hold.ATTEMPT))
+    vms.disk_turned(DiskStuck(VM, "No path to the disk is left."))
+    vms.carry(SetHolds(VM, Epoch(E + 1), Hold.FAULT))
+
+    assert vms.vms[VM].holds == Hold.FAULT
+    assert vms.disk_turned(DiskFlows(VM))[-1] == SetHolds(VM, Epoch(E + 1), Hold.NONE)
+
+
+def test_a_disk_that_is_gone_for_good_ends_the_guest_as_a_failure() -> None:
+    vms = Vms()
+    vms.start(VM, E, SPEC)
+    vms.created(VM)
+
+    note, destroy = vms.disk_turned(DiskGone(VM, "The registration was preempted."))
+    assert "its disk is lost here: The registration was preempted." in note.text  # type: ignore[union-attr]
+    assert destroy == DestroyVm(VM)
+    assert vms.disk_turned(DiskGone(VM, "again")) == [], "it is said once"
+    assert vms.destroyed(VM) == [
+        Stopped(VM, E, "its disk is lost here: The registration was preempted.")
+    ]
+    assert vms.disk_turned(DiskGone(VM, "late")) == []
+
+
+def test_while_an_attempt_decides_a_disk_that_is_gone_only_holds_the_guest() -> None:
+    vms = Vms()
+    vms.start(VM, E, SPEC)
+    vms.created(VM)
+
+    _, holds = vms.disk_turned(DiskGone(VM, "Epoch 3 is over."), moves=True)
+    assert holds == SetHolds(VM, E, Hold.FAULT)
+    assert vms.disk_turned(DiskGone(VM, "Epoch 3 is over."))[-1] == DestroyVm(VM)
+
+
+def test_what_was_refused_is_told_to_the_coordinator() -> None:
+    vms = Vms()
+
+    note, told = vms.disk_turned(DiskRefused(VM, E, "write"))
+
+    assert "A request (write) was refused" in note.text  # type: ignore[union-attr]
+    assert told == reports.request_refused(VM, E, "write")
