@@ -11,8 +11,7 @@ from typing import Any, TypeVar
 
 from agent.storage.block_device import BlockDevice
 from agent.storage.csvfs.extents import BLOCK_BYTES, Run, runs
-from agent.storage.csvfs.filesystem import Filesystem
-from agent.storage.csvfs.grants import Opened
+from agent.storage.csvfs.filesystem import Filesystem, Opened
 from agent.storage.csvfs.layout import HEAD_BLOCKS, read_superblock
 from agent.storage.csvfs.recovery import mount
 from agent.storage.csvfs.transaction import Transaction, Write

@@ -8,7 +8,7 @@ from agent.storage.csv.io.framing import room_of
 from agent.storage.csv.io.mount import Mount
 from agent.storage.csv.owner import NOT_OWNER, VolumeOwner
 from agent.storage.csvfs.extents import Extent
-from agent.storage.csvfs.grants import Opened
+from agent.storage.csvfs.filesystem import Opened
 from agent.storage.csvfs.removal import remove_folder
 from agent.storage.errors import BadRange, BatchFull, DiskError, MediumError, VolumeError
 from protocol import messages as say

@@ -1,8 +1,11 @@
 """How a node uses a volume: every state with every event."""
 
 import dataclasses
+import random
 
 import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
 
 from agent.storage.csv import client_events
 from agent.storage.csv.client import Phase, VolumeClient
@@ -10,7 +13,17 @@ from agent.storage.csv.client_events import ClientAction, ClientEvent
 from agent.storage.csvfs.extents import BLOCK_BYTES, Extent
 from protocol.disks import VolumeAccess, VolumeMode
 from protocol.names import Epoch
-from tests.agent.storage.csv.client_story import BLOCKS, CUT, FILE, ME, THIRD, found, place, usable
+from tests.agent.storage.csv.client_story import (
+    BLOCKS,
+    CUT,
+    FILE,
+    ME,
+    THIRD,
+    Story,
+    found,
+    place,
+    usable,
+)
 
 
 def client(*events: ClientEvent) -> tuple[VolumeClient, list[ClientAction]]:
@@ -316,3 +329,22 @@ def test_every_state_takes_every_event(state: str, event: ClientEvent) -> None:
         assert made.disk.is_usable
         assert made.place is not None
         assert made.place.owner is not None
+
+
+# ---- Random histories: no acknowledged write is lost
+
+
+@settings(max_examples=100, deadline=None)
+@given(st.integers(0, 2**32))
+def test_no_acknowledged_write_is_lost_whatever_happens_to_paths_and_owners(seed: int) -> None:
+    story = Story(random.Random(seed))
+    story.feed(client_events.Placed(place(1)))
+    story.feed(FILE)
+    story.feed(usable(1))
+    story.relink()
+
+    for _ in range(300):
+        story.step()
+        story.check()
+
+    story.end_well()

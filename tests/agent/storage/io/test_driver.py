@@ -9,7 +9,7 @@ import pytest
 from agent.storage.csv.io.service import Service
 from agent.storage.errors import Conflict, StaleEpoch
 from protocol import messages as say
-from protocol.disks import DiskRole, VolumeAccess, VolumeMode
+from protocol.disks import DiskContent, DiskRole, VolumeAccess, VolumeMode
 from protocol.names import Epoch
 from tests.agent.storage.memory_san import DISK
 from tests.agent.storage.volume_ground import CLUSTER, TERM, VM, VOLUME, Ground, Node
@@ -388,3 +388,19 @@ async def test_an_owner_whose_key_was_taken_says_that_the_disk_is_lost(ground: G
 
     await a.heard(say.DiskLost)
     assert a.report.disks[0].is_lost
+
+
+# ---- Taking over a disk from another node
+
+
+async def test_who_takes_a_disk_tells_first_what_another_node_made_of_it(tmp_path: Path) -> None:
+    async with Ground(tmp_path) as ground:
+        a, b = ground.nodes["a"], ground.nodes["b"]
+        await ground.format(a)
+        assert b.report.disks[0].content is not DiskContent.OURS
+
+        await ground.move(b)
+
+        owned = [type(said) for said in b.said].index(say.DiskOwned)
+        *_, before = (said for said in b.said[:owned] if isinstance(said, say.DiskReport))
+        assert before.disks[0].content is DiskContent.OURS
