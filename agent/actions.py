@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from agent.config import Limits
 from agent.migration.postcopy.events import LoseVm, PullAction
 from agent.migration.reconnect_events import AwaitSource, Reconnect
-from agent.node_record import NodeRecord as NodeRecord
 from agent.policies import Shelf
 from agent.storage.events import DiskAction
 from agent.validation.actions import TakeMeasure
@@ -16,6 +15,7 @@ from agent.vm.save_events import SaveAction
 from agent.witness.db_copy_record import DatabaseCopy
 from agent.witness.record import WitnessRecord
 from protocol import messages
+from protocol.installation import Installation
 from protocol.messages import FromAgent, HeartbeatMessage, MigrationMessage
 from protocol.migration_options import Travel
 from protocol.names import (
@@ -27,11 +27,33 @@ from protocol.names import (
     Member,
     NetworkName,
     NodeName,
+    Term,
+    Timing,
     Verify,
+    ViewNumber,
     VmName,
     VmSpec,
+    VoteConfig,
     Witness,
 )
+
+
+@dataclass(frozen=True, slots=True)
+class NodeRecord:
+    """Where it belongs, the newest authority it has seen, and how it is set up."""
+
+    cluster: ClusterId | None = None
+    highest_term: Term = Term(0)
+    view: ViewNumber = ViewNumber(0)
+    votes: VoteConfig | None = None
+    timing: Timing = Timing()
+    outlast_s: float = 0.0
+    """How long the next life has to wait until every promise of this one has run out, where that
+    is longer than `timing` says: promises were made under slower clocks (`agent.membership.restart_wait`).
+    """
+
+    installation: Installation | None = None
+    """None: as it was when the node was first started."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,9 +1,8 @@
 """One agent's whole mind behind one door: events and the time go in, actions come out."""
 
 from dataclasses import replace
-from functools import partial
 
-from agent import events, queries, reports
+from agent import events
 from agent.actions import (
     Action,
     CloseLink,
@@ -17,6 +16,7 @@ from agent.actions import (
 )
 from agent.config import AgentConfig
 from agent.events import BeatReceived, Event, Tick, Told, WitnessEvent
+from agent.forecast import sampling
 from agent.membership.authority import refusal, silence_max_s
 from agent.membership.heartbeat import Heartbeats
 from agent.membership.lease import NO_LEASE
@@ -25,32 +25,41 @@ from agent.membership.timeout import Patience
 from agent.membership.views import Verdict, Views
 from agent.memory import image_cache
 from agent.migration.attempts import Attempts
-from agent.migration.context import DeadlinePassed, LeaderHeard
+from agent.migration.context import DeadlinePassed, Here, LeaderHeard
 from agent.storage.events import DiskEvent
 from agent.storage.machine import Storage
+from agent.storage.reports import Said
 from agent.storage.vdisk import move_dispatch
+from agent.validation.actions import TakeMeasure
 from agent.vm import save
 from agent.vm.export import Transfers
 from agent.vm.export_events import FilesCopied, FilesCopying
-from agent.vm.registry import Outcome, Vms
+from agent.vm.registry import Outcome, Started, Stopped, Vms
 from agent.vm.save_events import StateNotWritten, StateWritten
 from agent.witness.db_copy import Shelf
 from agent.witness.voter import Carrier
+from protocol.disks import DiskId, witness_disk
+from protocol.installation import Installation
 from protocol.messages import (
     Arbitrate,
     CancelTransfer,
+    ChangeInstallation,
     Decided,
     DropState,
     Evicted,
     FailVm,
     Heartbeat,
+    Hello,
+    InstallationChanged,
     KeepCopy,
     Migrate,
     MoveStorage,
     Ping,
+    Pong,
     ProposeView,
     Question,
     Reserve,
+    SampleWrites,
     SaveVm,
     StartVm,
     StopVm,
@@ -58,13 +67,19 @@ from protocol.messages import (
     ToAgent,
     TransferFiles,
     TurnedAway,
+    ViewAcked,
+    VmStarted,
+    VmStopped,
     WantCopy,
     Welcome,
+    WitnessChanged,
     WitnessStatus,
 )
-from protocol.names import Incarnation, Term, View
+from protocol.messages.validations import Listing, Topic
+from protocol.names import ClusterId, Hold, Incarnation, Term, View, ViewNumber, VmName
 
 FOREVER = float("inf")
+NO_CLUSTER = ClusterId("")
 REPORT_EVERY_PINGS = 5
 """Disks are reported when something changes, and again, in case that was lost on the way."""
 
@@ -84,14 +99,14 @@ class AgentCore:
         self.heartbeats = Heartbeats(config.node, incarnation, networks)
         waits_s = max(record.timing.outlast_s, record.outlast_s)
         self.views = Views(config.node, incarnation, record.view, now + waits_s)
-        cluster = reports.cluster_of(self)
+        cluster = self._cluster_id()
         self.carrier = Carrier(config.node, incarnation, cluster, record.votes, record.timing)
         self.shelf = Shelf(incarnation)
         self.storage = Storage(incarnation)
         self.vms = Vms()
         self.transfers = Transfers(set(), {})
         self.attempts = Attempts(
-            self.vms, config.memory_bytes, config.limits, partial(reports.here, self)
+            self.vms, config.memory_bytes, config.limits, self._attempt_context
         )
         self._born_s = now
         self._is_brand_new = is_brand_new(record)
@@ -113,7 +128,7 @@ class AgentCore:
             return []
         if type(event) is BeatReceived:
             return self._beat_received(event, now)
-        out = reports.said(self, self._handle(event, now))
+        out = self._address_reports(self._handle(event, now))
         if not self.vms.has_guests:
             self._grace.since_s = now
         self._put_witness(out, now)
@@ -154,7 +169,7 @@ class AgentCore:
                 self._lose_leader()
                 self._is_linked = True
                 self._witness_told = self.carrier.status(now)
-                return [Tell(reports.hello(self, now))]
+                return [Tell(self._hello(now))]
             case events.LinkDown():
                 self._lose_leader()
                 self.shelf.link_lost()
@@ -235,7 +250,7 @@ class AgentCore:
             case ProposeView(term=term, view=view):
                 return self._view_proposed(term, view, now)
             case Ping(seq=seq):
-                pong = Tell(reports.pong(self, seq, now))
+                pong = Tell(self._pong(seq, now))
                 again = self._storage_again() if seq % REPORT_EVERY_PINGS == 0 else []
                 return [pong, *([ObserveGuests()] if self.vms.vms else []), *again]
             case StartVm(vm=vm, epoch=epoch, spec=spec):
@@ -253,7 +268,7 @@ class AgentCore:
             case Decided():
                 return self.attempts.decided(message, now)
             case _ if isinstance(message, Question):
-                return queries.told(self, message)
+                return self._answer_query(message)
             case Arbitrate(cluster=cluster, votes=votes):
                 self.carrier.ask(votes, cluster, now)
                 return []
@@ -327,7 +342,7 @@ class AgentCore:
             case Verdict.PENDING:
                 return self._adopt_ready(now)
             case Verdict.ADOPTED:
-                return [Tell(reports.view_acked(self))]
+                return [Tell(self._view_acked())]
             case Verdict.LEFT_OUT | Verdict.NOT_IN_YET:
                 # A leader shows a view to its members and to those whom it left out, and to nobody
                 # else: this life was in one that held, even if its word of that never came.
@@ -342,14 +357,14 @@ class AgentCore:
         if view is None:
             return []
         self.heartbeats.promises.forget_old(now)
-        self.carrier.live_by(view, reports.cluster_of(self), now)
+        self.carrier.live_by(view, self._cluster_id(), now)
         self.heartbeats.carried_until_s = self.carrier.usable_until_s
-        self.heartbeats.live_by(view, reports.cluster_of(self), self.record.timing, now)
+        self.heartbeats.live_by(view, self._cluster_id(), self.record.timing, now)
         record = replace(self.record, view=view.number, votes=view.votes)
         names = ", ".join(member.node for member in view.members)
         note = Note("info", f"Living by view {view.number}: {names}.")
         lived = [*self._persist(record), *self.storage.live_by(view), note]
-        return [*lived, Tell(reports.view_acked(self)), *self.attempts.live_by(view, now)]
+        return [*lived, Tell(self._view_acked()), *self.attempts.live_by(view, now)]
 
     def _off_s(self) -> float:
         """When guests that are paused for want of a lease are turned off. A node without guests has
@@ -390,7 +405,7 @@ class AgentCore:
         if reason:
             return [Note("warning", f"The witness cannot be used: {reason}.")]
         if view is not None and not did_vouch and self.carrier.vouches_for(view):
-            return [Tell(reports.view_acked(self))] if self._leader is not None else []
+            return [Tell(self._view_acked())] if self._leader is not None else []
         return []
 
     def _put_witness(self, out: list[Action], now: float) -> None:
@@ -399,4 +414,141 @@ class AgentCore:
         if self._is_over or not self._is_linked or status is None or status == self._witness_told:
             return
         self._witness_told = status
-        out.append(Tell(reports.witness_changed(self, status)))
+        out.append(Tell(self._witness_changed(status)))
+
+    # ---- reports to the coordinator
+
+    def _cluster_id(self) -> ClusterId:
+        return self.record.cluster or NO_CLUSTER
+
+    def _installation(self) -> Installation:
+        return self.record.installation or self.config.installation
+
+    def _hello(self, now: float) -> Hello:
+        return Hello(
+            self.config.node,
+            self.incarnation,
+            self.record.cluster,
+            self.record.highest_term,
+            self.views.number,
+            self.record.votes,
+            self.config.endpoint,
+            self.config.memory_bytes,
+            self.config.tracker,
+            self.vms.reports(now < self.heartbeats.lease_end_s),
+            self.attempts.reports(),
+            self.carrier.status(now),
+            self.config.prevents_quorum,
+            self.config.switches,
+            self.config.certificate,
+            self.config.processor,
+            self._installation(),
+        )
+
+    def _pong(self, seq: int, now: float) -> Pong:
+        lease_s = max(0.0, self.heartbeats.lease_end_s - now)
+        return Pong(
+            self._cluster_id(),
+            self.record.highest_term,
+            self.incarnation,
+            seq,
+            self.views.number if self.views.adopted is not None else ViewNumber(0),
+            lease_s,
+            self.heartbeats.routes(now),
+            self.vms.reports(lease_s > 0.0),
+            self.carrier.status(now),
+            self.vms.kept,
+        )
+
+    def _view_acked(self) -> ViewAcked:
+        view = self.views.adopted
+        assert view is not None, "only what it lives by is acknowledged"
+        with_witness = self.carrier.vouches_for(view)
+        term = self.record.highest_term
+        return ViewAcked(self._cluster_id(), term, self.incarnation, view.number, with_witness)
+
+    def _witness_changed(self, status: WitnessStatus) -> WitnessChanged:
+        return WitnessChanged(
+            self._cluster_id(), self.record.highest_term, self.incarnation, status
+        )
+
+    def _vm_report(self, word: Started | Stopped) -> VmStarted | VmStopped:
+        """Put what the coordinator has to hear of a VM into words."""
+        cluster, term, incarnation = self._cluster_id(), self.record.highest_term, self.incarnation
+        match word:
+            case Started(vm, epoch):
+                return VmStarted(cluster, term, incarnation, vm, epoch)
+            case Stopped(vm, epoch, reason, saved):
+                return VmStopped(cluster, term, incarnation, vm, epoch, reason, saved)
+
+    def _attempt_context(self, vm: VmName) -> Here:
+        """What the machines of attempts may know of their node."""
+        found = self.vms.vms.get(vm)
+        return Here(
+            self._cluster_id(),
+            self.record.highest_term,
+            self.incarnation,
+            self.is_welcome,
+            Hold.NONE if found is None else found.holds,
+            0 if found is None else found.spec.pages,
+            self.config.limits,
+            self.config.policies,
+            found is not None and bool(found.spec.volumes),
+        )
+
+    def _address_reports(self, outcome: Outcome) -> list[Action]:
+        """Put what the coordinator has to hear of VMs and disks into words."""
+        out: list[Action] = []
+        for item in outcome:
+            match item:
+                case Started() | Stopped():
+                    out.append(Tell(self._vm_report(item)))
+                case Said():
+                    term = self.record.highest_term
+                    out.append(Tell(item.addressed(self._cluster_id(), term, self.incarnation)))
+                case _:
+                    out.append(item)
+        return out
+
+    # ---- queries, which a node answers even if it is in no cluster
+
+    def _answer_query(self, question: Question) -> Outcome:
+        match question:
+            case SampleWrites():
+                is_migrating = self.attempts.moves(question.vm)
+                return sampling.told(question, self.vms, self.config, is_migrating)
+            case ChangeInstallation():
+                return self._set_up(question)
+        seen = tuple(here.seen for here in self.storage.disks.values() if here.seen is not None)
+        return [TakeMeasure(question, self.config.node, self._services(), seen, self._used_disks())]
+
+    def _set_up(self, order: ChangeInstallation) -> Outcome:
+        """On disk before it is told. A member keeps the feature, whoever orders otherwise."""
+        before = self._installation()
+        keeps_it = self.record.cluster is not None and order.clustering is False
+        after = before.changed(None if keeps_it else order.clustering, dict(order.ways))
+        who = (order.cluster, order.term, order.incarnation, order.request)
+        told = Tell(InstallationChanged(*who, after))
+        if after == before:
+            return [told]
+        self.record = replace(self.record, installation=after)
+        return [Persist(self.record), told]
+
+    def _used_disks(self) -> frozenset[DiskId]:
+        """Those of the cluster, and the one on which its witness lies."""
+        used = {disk for disk, here in self.storage.disks.items() if here.is_used}
+        votes = self.record.votes
+        if votes is not None and votes.witness is not None:
+            used |= {disk for disk in (witness_disk(votes.witness.path),) if disk is not None}
+        return frozenset(used)
+
+    def _services(self) -> Listing:
+        """What others find here, and how this node finds the pages that guests write."""
+        endpoint = self.config.endpoint
+        rows = [
+            ("heartbeats", f"UDP port {endpoint.heartbeat_port}"),
+            ("migrations", f"TCP port {endpoint.migration_port}"),
+        ]
+        if endpoint.csv_port:
+            rows.append(("volumes", f"TCP port {endpoint.csv_port}"))
+        return Listing(Topic.SERVICES, (*rows, ("dirty pages", self.config.tracker)))

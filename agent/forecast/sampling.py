@@ -5,37 +5,37 @@ that lead a migration.
 """
 
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from agent.actions import SampleWrites, Tell
-from agent.config import Limits
+from agent.config import AgentConfig, Limits
 from agent.forecast.prediction import Sample, predict
 from agent.forecast.working_set import joined
 from agent.policies import Seen, Shelf
-from agent.vm.registry import Outcome, Phase
+from agent.vm.registry import Outcome, Phase, Vms
 from protocol import messages
 from protocol.errors import Refused
 from protocol.messages import Forecast, WritesForecast
 from protocol.names import Hold
 
-if TYPE_CHECKING:
-    from agent.core import AgentCore
-
 LONGEST_S_MAX = 30.0
 
 
-def told(core: "AgentCore", order: messages.SampleWrites) -> Outcome:
+def told(
+    order: messages.SampleWrites, vms: Vms, config: AgentConfig, is_migrating: bool
+) -> Outcome:
     """Watch the guest, or say why not."""
-    if reason := _why_not(core, order):
+    if reason := _why_not(order, vms, config, is_migrating):
         return [Tell(refused(order, reason))]
-    return [SampleWrites(order, core.config.limits, core.config.policies)]
+    return [SampleWrites(order, config.limits, config.policies)]
 
 
-def _why_not(core: "AgentCore", order: messages.SampleWrites) -> str:
-    here = core.vms.vms.get(order.vm)
+def _why_not(
+    order: messages.SampleWrites, vms: Vms, config: AgentConfig, is_migrating: bool
+) -> str:
+    here = vms.vms.get(order.vm)
     if here is None or here.phase is not Phase.HERE or here.epoch != order.epoch:
         return f"This node has no {order.vm} under epoch {order.epoch} that could be watched."
-    if core.attempts.moves(order.vm):
+    if is_migrating:
         return f"{order.vm} is being migrated, which follows its writes itself: ask afterwards."
     if here.holds is not Hold.NONE:
         words = ", ".join(str(hold.name).lower() for hold in here.holds)
@@ -43,7 +43,7 @@ def _why_not(core: "AgentCore", order: messages.SampleWrites) -> str:
     if not 0 < order.longest_s <= LONGEST_S_MAX:
         return f"A window of {order.longest_s:g} s cannot be watched: up to {LONGEST_S_MAX:g} can."
     for name in order.policies:
-        if reason := core.config.policies.why_not(name):
+        if reason := config.policies.why_not(name):
             return reason
     return ""
 

@@ -1,6 +1,9 @@
 import time
 from dataclasses import replace
 
+import pytest
+
+from agent import events
 from agent.actions import (
     CloseLink,
     CreateVm,
@@ -21,21 +24,50 @@ from agent.events import (
     VmDestroyed,
     VmFailed,
 )
+from agent.membership.restart_wait import forgotten
 from agent.memory.image_cache import ImagesKept
+from agent.storage.events import DisksSeen, SeenDisk
+from agent.validation import answers
+from agent.validation.actions import TakeMeasure
+from protocol.disks import (
+    NO_EPOCH,
+    NO_KEY,
+    DiskContent,
+    DiskId,
+    DiskName,
+    DiskRole,
+    DiskUse,
+    witness_path,
+)
+from protocol.installation import READY, Installation, Management
 from protocol.messages import (
+    ChangeInstallation,
     FailVm,
     GaveUp,
     Hello,
+    InstallationChanged,
     KeptImage,
+    Measure,
     Ping,
     Pong,
     StopVm,
     TurnedAway,
+    UseDisks,
     VmStarted,
     VmStopped,
     Welcome,
 )
-from protocol.names import ClusterId, Hold, Term, ViewNumber, VmName
+from protocol.messages.validations import Deed, DiskSaid, LookAround, Surroundings, Trial
+from protocol.names import (
+    ClusterId,
+    Hold,
+    Term,
+    ViewNumber,
+    VmName,
+    VoteConfig,
+    Witness,
+    WitnessKind,
+)
 from tests.agent.ground import CLUSTER, SPEC, TERM, TIMING, VM, agent, config, life, votes
 from tests.agent.leader import E1, beat, living, migrate, running, said, start, told, welcome
 
@@ -252,3 +284,140 @@ def test_a_heartbeat_and_its_answer_cost_next_to_nothing() -> None:
         best = min(best, (time.perf_counter() - began) / 1000)
 
     assert best < 100e-6
+
+
+# ---- Validation queries
+
+NONE = ClusterId("")
+ONE, TWO = DiskId("6001"), DiskId("6002")
+
+
+def order(cluster: ClusterId = CLUSTER, term: Term = TERM, number: int = 1) -> Measure:
+    return Measure(cluster, term, life("a", number), 7, LookAround())
+
+
+def taken(core: AgentCore, asked: Measure) -> TakeMeasure:
+    (action,) = told(core, asked)
+    assert isinstance(action, TakeMeasure)
+    return action
+
+
+def seen(disk: DiskId) -> SeenDisk:
+    return SeenDisk(disk, 2**26, 512, "", 1, 1, DiskContent.BLANK, "", NO_EPOCH, NO_KEY, 0)
+
+
+def test_a_node_of_no_cluster_measures_for_who_asks_and_belongs_to_none() -> None:
+    core = agent("a")
+    core.handle(events.LinkUp(), 0.0)
+
+    action = taken(core, order(NONE))
+
+    answer = answers.answer(action.order, Surroundings(()))
+    assert said([*core.handle(events.Answered(answer), 1.0)]) == [answer]
+    assert answer.request == 7
+    assert core.record == NodeRecord()
+
+
+@pytest.mark.parametrize("wrong", [order(ClusterId("c2")), order(term=Term(1))])
+def test_a_member_measures_for_its_leader_alone(wrong: Measure) -> None:
+    core = living("a")
+
+    replies = told(core, wrong)
+
+    assert any(isinstance(action, CloseLink) for action in replies)
+    assert isinstance(taken(living("a"), order()), TakeMeasure)
+
+
+def test_what_another_life_was_asked_is_not_measured() -> None:
+    (note,) = told(living("a"), order(number=2))
+
+    assert isinstance(note, Note)
+
+
+def test_a_disk_of_the_cluster_is_kept_out_of_every_trial() -> None:
+    core = living("a")
+    core.handle(DisksSeen((seen(ONE), seen(TWO))), 1.0)
+    use = DiskUse(ONE, DiskName("Cluster Disk 1"), DiskRole.AVAILABLE)
+    told(core, UseDisks(CLUSTER, TERM, life("a"), (use,)))
+
+    action = taken(core, order())
+
+    assert {one.disk for one in action.seen} == {ONE, TWO}
+    kept_out = answers.refused(action, Trial(ONE, Deed.RESERVE))
+    assert kept_out is not None
+    assert (kept_out.said, kept_out.reason) == (DiskSaid.FAILED, answers.IN_USE)
+    assert answers.refused(action, Trial(TWO, Deed.RESERVE)) is None
+
+
+def test_the_disk_of_the_witness_is_kept_out_as_well() -> None:
+    core = living("a")
+    witness = Witness("w", WitnessKind.DISK, witness_path(TWO))
+    core.record = replace(core.record, votes=VoteConfig(1, (), witness=witness))
+
+    assert taken(core, order()).used == {TWO}
+
+
+# ---- Installation settings
+
+NONE = ClusterId("")
+OFF = ((Management.MMC, False),)
+
+
+def change(cluster: ClusterId = NONE, clustering: bool | None = False) -> ChangeInstallation:
+    return ChangeInstallation(cluster, TERM, life("a"), 4, clustering, OFF)
+
+
+def test_a_node_of_no_cluster_has_it_on_disk_before_it_says_so() -> None:
+    core = agent("a")
+    core.handle(events.LinkUp(), 0.0)
+    wanted = READY.changed(False, dict(OFF))
+
+    persist, tell = told(core, change())
+
+    assert persist == Persist(NodeRecord(installation=wanted))
+    assert said([tell]) == [InstallationChanged(NONE, TERM, life("a"), 4, wanted)]
+
+
+def test_what_is_so_already_is_not_written_again() -> None:
+    core = agent("a")
+    core.handle(events.LinkUp(), 0.0)
+    told(core, change())
+
+    assert [type(answer) for answer in said(told(core, change()))] == [InstallationChanged]
+    assert not any(isinstance(action, Persist) for action in told(core, change()))
+
+
+def test_its_next_life_says_how_it_was_set_up() -> None:
+    bare = Installation(clustering=False, managed_by=())
+    core = agent("a", 2, NodeRecord(installation=bare))
+
+    (hello,) = said([*core.handle(events.LinkUp(), 0.0)])
+
+    assert isinstance(hello, Hello)
+    assert hello.installation == bare
+
+
+def test_a_member_keeps_the_feature_whoever_orders_otherwise() -> None:
+    core = living("a")
+
+    (answer,) = said(told(core, change(CLUSTER)))
+
+    assert isinstance(answer, InstallationChanged)
+    assert answer.installation == READY.changed(None, dict(OFF))
+
+
+@pytest.mark.parametrize(
+    "wrong", [change(ClusterId("c2")), ChangeInstallation(CLUSTER, Term(1), life("a"), 4, False)]
+)
+def test_a_member_is_set_up_by_its_leader_alone(wrong: ChangeInstallation) -> None:
+    core = living("a")
+    before = core.record
+
+    assert said(told(core, wrong)) == []
+    assert core.record == before
+
+
+def test_who_is_evicted_stays_set_up() -> None:
+    bare = Installation(managed_by=())
+
+    assert forgotten(NodeRecord(CLUSTER, TERM, installation=bare)).installation == bare

@@ -4,9 +4,9 @@ import asyncio
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 
-from agent import queries
 from agent.events import Answered, Event
 from agent.membership.io.heartbeat_socket import Beats
+from agent.validation import answers
 from agent.validation.actions import TakeMeasure
 from agent.validation.io.connectivity import Ways
 from protocol.messages.validations import (
@@ -47,7 +47,7 @@ class Measurer:
                 found = PeersReached(await Ways(self._addresses, self._beats).tried(peers))
             case TryDisks():
                 found = await self._try(action, action.order.task)
-        feed(Answered(queries.answer(action.order, found)))
+        feed(Answered(answers.answer(action.order, found)))
 
     async def _look(self, action: TakeMeasure) -> Surroundings:
         from agent.validation.io import (
@@ -61,7 +61,7 @@ class Measurer:
         return Surroundings((*machine, action.services, self._disks.listing()), disks)
 
     async def _try(self, action: TakeMeasure, task: TryDisks) -> DisksTried:
-        kept_out = [queries.refused(action, trial) for trial in task.trials]
+        kept_out = [answers.refused(action, trial) for trial in task.trials]
         free = [t for t, why in zip(task.trials, kept_out, strict=True) if why is None]
         tried = () if self._disks is None else await self._disks.carry_out(action.node, free)
         return DisksTried((*tried, *(why for why in kept_out if why is not None)))
