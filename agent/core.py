@@ -29,9 +29,8 @@ from agent.migration.context import DeadlinePassed, Here, LeaderHeard
 from agent.storage.events import DiskEvent
 from agent.storage.machine import Storage
 from agent.storage.reports import Said
-from agent.storage.vdisk import move_dispatch
 from agent.validation.actions import TakeMeasure
-from agent.vm import save
+from agent.vm import save, storage_move_dispatch
 from agent.vm.export import Transfers
 from agent.vm.export_events import FilesCopied, FilesCopying
 from agent.vm.registry import Outcome, Started, Stopped, Vms
@@ -199,7 +198,7 @@ class AgentCore:
             case events.DiskStuck() | events.DiskFlows() | events.DiskGone() | events.DiskRefused():
                 return self.vms.disk_turned(event, self.attempts.moves(event.vm))
             case events.StorageCopied() | events.StorageStands() | events.MirrorFailed():
-                return move_dispatch.happened(self.vms, event)
+                return storage_move_dispatch.happened(self.vms, event)
             case events.GuestResumed(vm):
                 self.vms.resumed(event)
                 # So that the next report does not tell of a guest that nobody has looked at yet.
@@ -211,7 +210,7 @@ class AgentCore:
             case BeatReceived():
                 return [*self._beat_received(event, now)]
             case _ if isinstance(event, DiskEvent):
-                return self.storage.happened(event)
+                return [*self.storage.happened(event)]
             case _:
                 return self.attempts.feed(event.attempt, event, now)
 
@@ -282,9 +281,9 @@ class AgentCore:
             case FailVm(vm=vm, epoch=epoch):
                 return self.attempts.stop(vm, epoch, now, "The coordinator found it failed.")
             case MoveStorage() | StorageDecided():
-                return move_dispatch.told(self.vms, message)
+                return storage_move_dispatch.told(self.vms, message)
             case _:
-                return self.storage.told(message)
+                return [*self.storage.told(message)]
 
     def _welcomed(self, welcome: Welcome, now: float) -> Outcome:
         """A leader may say it again with other clocks; then nothing else changes."""
@@ -306,7 +305,7 @@ class AgentCore:
         return out
 
     def _storage_again(self) -> Outcome:
-        return [*self.storage.welcomed(), *move_dispatch.again(self.vms)]
+        return [*self.storage.welcomed(), *storage_move_dispatch.again(self.vms)]
 
     def _silent_s(self) -> float:
         """When the leader will have been silent for too long; one that never welcomed this agent

@@ -46,7 +46,7 @@ from protocol.io.realtime import Haste
 from protocol.names import AttemptId, Incarnation, NetworkName, VmName
 
 if TYPE_CHECKING:
-    from agent.storage.io.disk_loop_bridge import DiskDoor
+    from agent.io.disk_loop_bridge import DiskDoor
 
 NO_WARM_PARENT = "The warm parent of the VM workers has ended: this node can run no VM any more."
 

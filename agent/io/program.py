@@ -82,7 +82,7 @@ async def _live(
     beat_log = None if chosen.beat_log is None else chosen.beat_log / f"{chosen.node}.log"
     disks = None
     if chosen.portals:  # a node without a SAN starts faster
-        from agent.storage.io.setup import chosen_disks
+        from agent.io.disk_setup import chosen_disks
 
         disks = chosen_disks(chosen, state.path, addresses)
     driver = Driver(

@@ -11,7 +11,6 @@ from dataclasses import dataclass, field
 
 from agent.actions import SendBeat
 from agent.membership.lease import NEVER, NO_LEASE, lease_end, suffices_alone
-from agent.witness.states import Around
 from protocol.messages import Heartbeat, HeartbeatAnswer, RouteReport
 from protocol.names import ClusterId, Incarnation, NetworkName, NodeName, Timing, View
 
@@ -55,6 +54,22 @@ class Route:
     def is_up(self, now: float, silence_max_s: float) -> bool:
         """A route counts as up only in both directions."""
         return self.hears_us and self.is_heard(now, silence_max_s)
+
+
+@dataclass(frozen=True, slots=True)
+class Around:
+    """What the node knows besides: its lease, who supports it now, and whom it hears."""
+
+    lease_end_s: float
+    supporters: frozenset[NodeName]
+    """Itself among them."""
+
+    witness_supports: bool
+    """Another node carries the witness's vote, and has promised it."""
+
+    heard: Collection[NodeName]
+    spent_until_s: float
+    """When all use of the vote that was promised or counted here will be over."""
 
 
 class Heartbeats:

@@ -12,8 +12,7 @@ import numpy as np
 import xxhash
 from numpy.typing import NDArray
 
-from agent.memory.page_runs import Pages
-from agent.migration.stream.encoding import Content
+from agent.memory.page_runs import Content, Pages
 from protocol.messages import KeptImage
 from protocol.names import PAGE_BYTES, VmName
 

@@ -9,6 +9,8 @@ from numpy.typing import NDArray
 
 Pages = NDArray[np.int64]
 PageMap = NDArray[np.bool_]
+Content = NDArray[np.uint64]
+"""Whole pages in one piece: a row of 512 words for each."""
 
 NO_PAGES = np.empty(0, dtype=np.int64)
 

@@ -40,7 +40,6 @@ from agent.storage.events import (
     VolumeTurned,
 )
 from agent.storage.reports import Said
-from agent.vm.registry import Outcome
 from protocol.disks import (
     GENERATION_FIRST,
     GENERATION_LAST,
@@ -68,6 +67,8 @@ from protocol.messages import (
 from protocol.names import ClusterId, Epoch, Incarnation, View, VolumeName
 
 NO_VOLUME = VolumeName("")
+
+Outcome = list[Action | Said]
 
 
 class Owning(enum.Enum):

@@ -12,7 +12,7 @@ import xxhash
 
 from agent.storage.errors import MediumError
 from agent.storage.iscsi import commands
-from agent.witness.lun_register import Ask, Talk, asked
+from agent.storage.iscsi.exchange import Ask, Talk, asked
 from protocol.disks import VALIDATION_KEY
 from protocol.messages.validations import Deed, DiskSaid
 from protocol.scsi.cdbs import cdb

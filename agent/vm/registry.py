@@ -19,7 +19,7 @@ from agent.events import (
 from agent.memory.image_cache import ImagesKept
 from agent.storage import reports
 from agent.storage.reports import Said
-from agent.storage.vdisk.move import State as MoveState
+from agent.vm import storage_move
 from agent.vm.holds import held, released
 from agent.vm.save_events import RemoveState, Saving
 from protocol.messages import KeptImage, VmReport
@@ -47,7 +47,7 @@ class Vm:
     running: bool = False
     steps: int = 0
     dirty_bytes_per_s: float = 0.0
-    move: MoveState | None = None
+    move: storage_move.State | None = None
     """Its files are on their way to another volume."""
 
     saving: Saving | None = None

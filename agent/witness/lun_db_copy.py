@@ -7,6 +7,7 @@ import msgpack  # type: ignore[import-untyped]
 from crc32c import crc32c
 
 from agent.storage.iscsi import commands
+from agent.storage.iscsi.exchange import TRIES, Ask, Outcome, Talk
 from agent.witness.db_copy_record import CopyName, DatabaseCopy, packed, unpacked
 from agent.witness.lun_layout import (
     COPY_BYTES_MAX,
@@ -16,7 +17,7 @@ from agent.witness.lun_layout import (
     is_damaged,
     read_heading,
 )
-from agent.witness.lun_register import TRIES, Ask, Outcome, Talk, WitnessRegister
+from agent.witness.lun_register import WitnessRegister
 from protocol.chunks import CONTENT_BYTES_MAX
 from protocol.errors import NotReady, ProtocolError, Refused
 

@@ -16,16 +16,15 @@ from struct import Struct
 
 from crc32c import crc32c
 
+from agent.storage.witness_signature import MAGIC, SLOT_BYTES
 from protocol.chunks import CONTENT_BYTES_MAX
 from protocol.disks import WITNESS_BYTES_MIN
 from protocol.errors import NotReady, Refused
 
-MAGIC = b"HVLABWTN"
 COPY_MAGIC = b"HVLABCPY"
 FORMAT = 1
 
 PAGE_BYTES = 4096
-SLOT_BYTES = 32 * 1024
 RECORDS_BYTES = 2 * SLOT_BYTES
 COPIES_AT_BYTES = 128 * 1024
 COPY_BYTES_MAX = CONTENT_BYTES_MAX + 64 * 1024
@@ -72,11 +71,6 @@ def version_in(records: bytes | bytearray, version: int) -> bytes | None:
     at = slot_at(version)
     found = _unsealed(bytes(records[at : at + SLOT_BYTES]), version % 2)
     return found[1] if found is not None and found[0] == version else None
-
-
-def is_witness(head: bytes) -> bool:
-    """Whether a disk that begins so is a witness, or was one."""
-    return any(head[at : at + len(MAGIC)] == MAGIC for at in (0, SLOT_BYTES))
 
 
 def _unsealed(slot: bytes, number: int) -> tuple[int, bytes] | None:

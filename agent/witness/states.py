@@ -2,27 +2,10 @@
 it is true, and the one word that this makes for reports.
 """
 
-from collections.abc import Collection
 from dataclasses import dataclass, replace
 
 from agent.witness.record import NOBODY, WitnessRecord, usable_s
-from protocol.names import Incarnation, NodeName, WitnessState
-
-
-@dataclass(frozen=True, slots=True)
-class Around:
-    """What the node knows besides: its lease, who supports it now, and whom it hears."""
-
-    lease_end_s: float
-    supporters: frozenset[NodeName]
-    """Itself among them."""
-
-    witness_supports: bool
-    """Another node carries the witness's vote, and has promised it."""
-
-    heard: Collection[NodeName]
-    spent_until_s: float
-    """When all use of the vote that was promised or counted here will be over."""
+from protocol.names import Incarnation, WitnessState
 
 
 @dataclass(frozen=True, slots=True)

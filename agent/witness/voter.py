@@ -9,6 +9,7 @@ the vote at the same time.
 
 from agent.actions import ReadWitness, WriteWitness
 from agent.events import WitnessFailed, WitnessRead, WitnessWritten
+from agent.membership.heartbeat import Around
 from agent.membership.lease import NEVER
 from agent.witness.record import (
     NOBODY,
@@ -19,16 +20,7 @@ from agent.witness.record import (
     left_to,
     would_decide,
 )
-from agent.witness.states import (
-    Around,
-    Contending,
-    Held,
-    Seen,
-    holder_of,
-    shortened,
-    state_of,
-    until_s,
-)
+from agent.witness.states import Contending, Held, Seen, holder_of, shortened, state_of, until_s
 from protocol.messages import WitnessStatus
 from protocol.names import (
     ClusterId,

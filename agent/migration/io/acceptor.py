@@ -11,9 +11,8 @@ import socket
 from dataclasses import dataclass, field
 
 from agent.actions import Reserve
-from agent.memory.io import image_cache
 from agent.memory.page_runs import PageMap
-from agent.migration.io import handshake
+from agent.migration.io import handshake, kept_pages
 from agent.migration.io.control_stream import Talk
 from agent.migration.postcopy.io.target import Pulling
 from agent.migration.stream.io.receiver import PageReceiver
@@ -111,7 +110,7 @@ class Incoming:
 def greeted(said: Greeting | PullGreeting, incoming: Incoming) -> Greeted:
     if isinstance(said, PullGreeting):
         return Greeted(said.attempt, 0, ())
-    more = (image_cache.KEPT_PAGES,) if tells_kept(said, incoming.vm) else ()
+    more = (kept_pages.KEPT_PAGES,) if tells_kept(said, incoming.vm) else ()
     common = (*handshake.common(said.capabilities), *more)
     if said.turn == 0 or incoming.brought is None:
         return Greeted(said.attempt, said.stream, common)
@@ -120,7 +119,7 @@ def greeted(said: Greeting | PullGreeting, incoming: Incoming) -> Greeted:
 
 
 def tells_kept(said: Greeting, vm: Vm) -> bool:
-    return said.stream == 1 and vm.image is not None and image_cache.KEPT_PAGES in said.capabilities
+    return said.stream == 1 and vm.image is not None and kept_pages.KEPT_PAGES in said.capabilities
 
 
 def why_unproven(sock: socket.socket, incoming: Incoming) -> str | None:

@@ -11,8 +11,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 
 from agent.actions import Connect
-from agent.memory.io.image_cache import KEPT_PAGES
 from agent.migration.io import handshake
+from agent.migration.io.kept_pages import KEPT_PAGES
 from agent.migration.reconnect_events import Reconnect
 from protocol.errors import ClusterError, PeerUnreachable
 from protocol.messages import Greeting

@@ -13,17 +13,16 @@ from agent.events import Connected, Event, LastPagesSent, PagesMoved, PeerLost, 
 from agent.io.clock import boottime
 from agent.io.log import Log
 from agent.memory.image_cache import Hashes
-from agent.memory.io import image_cache
 from agent.memory.io.dirty_tracker import DirtyTracker, why_untracked
 from agent.memory.io.hot_page_tracker import sparing
 from agent.memory.page_runs import Runs, no_runs, union
-from agent.migration.io import handshake
+from agent.migration.io import handshake, kept_pages
 from agent.migration.io.control_stream import Talk
 from agent.migration.io.dialer import Streams, open_again, open_streams
 from agent.migration.io.dirty_pages import DirtyPages
 from agent.migration.io.interrupted_round import BrokenOff, with_parts
 from agent.migration.io.nic_counters import Meter
-from agent.migration.io.send_round import Pass, send_pass
+from agent.migration.io.precopy import Pass, send_pass
 from agent.migration.postcopy.events import MapDrawn, OpenPull, SendLate
 from agent.migration.postcopy.io.final_scan import LastLook
 from agent.migration.postcopy.io.source import Serving
@@ -174,7 +173,7 @@ class Source:
         vm = self._vms.get(name)
         if vm is None or not streams.kept:
             return None
-        return await image_cache.hear(streams.socks[1], vm.spec.pages)
+        return await kept_pages.hear(streams.socks[1], vm.spec.pages)
 
     def _heard(self, going: Outgoing, turn: int, event: Event) -> None:
         """Of a connection that has broken nothing is heard any more."""

@@ -21,8 +21,7 @@ from agent.events import (
 )
 from agent.io.clock import boottime
 from agent.io.log import Log
-from agent.memory.io import image_cache
-from agent.migration.io import handshake
+from agent.migration.io import handshake, kept_pages
 from agent.migration.io.acceptor import (
     STREAMS_MAX,
     Arrivals,
@@ -220,7 +219,7 @@ class Target:
         """Once: after the first batch the pages are not what they were."""
         image, incoming.vm.image = incoming.vm.image, None
         assert image is not None, "it was there when the source was greeted"
-        await image_cache.tell(sock, image)
+        await kept_pages.tell(sock, image)
         if self._attempts.get(said.attempt) is not incoming or why_not(said, incoming):
             raise ConnectionAbortedError("the attempt has ended, or has this stream already")
 

@@ -11,11 +11,8 @@ from typing import Protocol
 import numpy as np
 from numpy.typing import NDArray
 
-from agent.memory.page_runs import Pages
+from agent.memory.page_runs import Content, Pages
 from agent.migration.stream.batches import Kind
-
-Content = NDArray[np.uint64]
-"""Whole pages in one piece: a row of 512 words for each."""
 
 
 def pages_at(content: Content, which: NDArray[np.intp]) -> Content:

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from agent.storage.csvfs.extents import BLOCK_BYTES
 from agent.storage.csvfs.layout import HEAD_BLOCKS, read_superblock
 from agent.storage.errors import ForeignContent, NotMountable
-from agent.witness.lun_layout import is_witness
+from agent.storage.witness_signature import is_witness
 from protocol.disks import DiskContent
 from protocol.names import Epoch
 

@@ -17,13 +17,13 @@ from agent.io.clock import boottime
 from agent.storage.errors import DiskError
 from agent.storage.events import SeenDisk
 from agent.storage.io.disk_loop import DiskLoop
+from agent.storage.iscsi.exchange import Ask
 from agent.storage.iscsi.io.connection import Connection, Portal, connected
 from agent.storage.iscsi.io.single_session import LoneDisk, disks_behind
 from agent.storage.iscsi.io.targets import Account
 from agent.storage.iscsi.login import Identity, random_isid
 from agent.storage.iscsi.session_states import Patience
 from agent.validation import disk_tests
-from agent.witness.lun_register import Ask
 from protocol.disks import DiskId, validation_key
 from protocol.messages.validations import Deed, DiskLook, DiskSaid, Listing, Topic, Trial, Tried
 from protocol.names import NodeName

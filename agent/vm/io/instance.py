@@ -8,7 +8,7 @@ from agent.io.clock import boottime
 from agent.memory.image_cache import Hashes
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.page_runs import PageMap, Runs
-from agent.storage.vdisk.io.attachment import DiskOfVm
+from agent.vm.io.disk_attachment import DiskOfVm
 from agent.vm.io.worker_handle import VmWorker
 from protocol.names import Hold, Verify, VmSpec
 

@@ -23,8 +23,8 @@ from agent.memory.io.dirty_tracker import KERNEL
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.io.image_cache import KeptImages, hash_image
 from agent.network.io.proxy_adapter import Cable, cable_of
-from agent.storage.vdisk.io.attachment import DiskOfVm
 from agent.vm.io.control_block import LeasePage, WorkerState
+from agent.vm.io.disk_attachment import DiskOfVm
 from agent.vm.io.files import Storage
 from agent.vm.io.fork_server import WarmParent
 from agent.vm.io.instance import Vm

@@ -14,6 +14,7 @@ import xxhash
 
 from agent.storage.io.disk_loop import DiskLoop
 from agent.storage.iscsi.errors import LoginRefused, SessionBroken
+from agent.storage.iscsi.exchange import Talk
 from agent.storage.iscsi.io.connection import Connection, Portal, connected
 from agent.storage.iscsi.io.single_session import LoneDisk, disks_behind
 from agent.storage.iscsi.io.targets import Account
@@ -21,7 +22,7 @@ from agent.storage.iscsi.login import Identity, random_isid
 from agent.storage.iscsi.session_states import Patience
 from agent.witness import lun_db_copy
 from agent.witness.db_copy_record import DatabaseCopy
-from agent.witness.lun_register import Talk, WitnessRegister
+from agent.witness.lun_register import WitnessRegister
 from agent.witness.record import WitnessRecord
 from protocol.disks import WITNESS_BYTES_MIN, DiskId
 from protocol.errors import NotReady, PeerUnreachable

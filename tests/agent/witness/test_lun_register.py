@@ -11,16 +11,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from agent.storage.errors import DiskError
+from agent.storage.iscsi.exchange import Ask, Outcome, Talk, Told
+from agent.storage.witness_signature import SLOT_BYTES
 from agent.witness import lun_db_copy
-from agent.witness.lun_layout import (
-    RECORDS_BYTES,
-    SLOT_BYTES,
-    WITNESS_BYTES,
-    newest_of,
-    sealed,
-    slot_at,
-)
-from agent.witness.lun_register import Ask, Outcome, Talk, Told, WitnessRegister
+from agent.witness.lun_layout import RECORDS_BYTES, WITNESS_BYTES, newest_of, sealed, slot_at
+from agent.witness.lun_register import WitnessRegister
 from agent.witness.record import WitnessRecord
 from protocol.errors import ClusterError, NotReady, Refused
 from protocol.names import Incarnation

@@ -6,9 +6,9 @@ import pytest
 
 from agent.actions import ReadWitness, WriteWitness
 from agent.events import WitnessEvent, WitnessFailed, WitnessRead, WitnessWritten
+from agent.membership.heartbeat import Around
 from agent.membership.lease import NEVER
 from agent.witness.record import NOBODY
-from agent.witness.states import Around
 from agent.witness.voter import RESTART_S, UNANSWERED_MAX_S, Carrier
 from protocol.names import (
     ClusterId,

@@ -2,9 +2,9 @@
 
 from agent.actions import ReadWitness, WriteWitness
 from agent.events import WitnessRead, WitnessWritten
+from agent.membership.heartbeat import Around
 from agent.membership.lease import NEVER
 from agent.witness.record import NOBODY, WitnessRecord, expires_after_s, usable_s
-from agent.witness.states import Around
 from agent.witness.voter import Carrier, Deed
 from protocol.names import (
     ClusterId,

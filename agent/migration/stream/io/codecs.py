@@ -7,13 +7,13 @@ import numpy as np
 from numpy.typing import NDArray
 
 from agent.memory.image_cache import Hashes, kept_among
-from agent.memory.page_runs import Pages
+from agent.memory.page_runs import Content, Pages
 from agent.migration.stream.adaptive_compression import Compression
 from agent.migration.stream.batches import Kind
 from agent.migration.stream.compression import LZ4, Unpacker, unpack_block
 from agent.migration.stream.delta import apply, difference
 from agent.migration.stream.delta_cache import SentPages
-from agent.migration.stream.encoding import Content, Decoder, Encoder, Packed, pages_at
+from agent.migration.stream.encoding import Decoder, Encoder, Packed, pages_at
 from agent.migration.stream.io.compressor_pool import Packers
 from protocol.errors import BadBatch
 from protocol.migration_options import Compress, Travel

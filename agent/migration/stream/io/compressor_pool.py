@@ -7,8 +7,8 @@ import os
 import queue
 from collections.abc import Iterator, Sequence
 
+from agent.memory.page_runs import Content
 from agent.migration.stream.compression import Packer
-from agent.migration.stream.encoding import Content
 
 THREADS_MAX = 4
 

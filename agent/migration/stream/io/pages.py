@@ -7,9 +7,9 @@ import numpy as np
 import xxhash
 from numpy.typing import NDArray
 
-from agent.memory.page_runs import PageMap, Pages, Runs, batches
+from agent.memory.page_runs import Content, PageMap, Pages, Runs, batches
 from agent.migration.stream.batches import PIECE_PAGES, checksum_of
-from agent.migration.stream.encoding import Content, pages_at
+from agent.migration.stream.encoding import pages_at
 from agent.migration.stream.io.connection import IOVEC, Vectors
 from protocol.names import PAGE_BYTES
 

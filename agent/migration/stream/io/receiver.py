@@ -9,7 +9,7 @@ from dataclasses import dataclass
 import numpy as np
 import xxhash
 
-from agent.memory.page_runs import PageMap, Pages, Runs
+from agent.memory.page_runs import Content, PageMap, Pages, Runs
 from agent.memory.page_runs import batches as split
 from agent.migration.stream import batches
 from agent.migration.stream.batches import (
@@ -25,7 +25,7 @@ from agent.migration.stream.batches import (
     encode_answer,
     sums_bytes,
 )
-from agent.migration.stream.encoding import Content, Decoder
+from agent.migration.stream.encoding import Decoder
 from agent.migration.stream.io.connection import StreamClosed
 from agent.migration.stream.io.pages import PageStore, checksum_in, gather, sums_in, vectors_of
 from agent.migration.stream.io.tls_connection import stream_over

@@ -13,7 +13,15 @@ from collections.abc import Iterator
 import numpy as np
 
 from agent.memory.io.mapping import is_hole
-from agent.memory.page_runs import NO_PAGES, Pages, Runs, no_runs, runs_from_numbers, without_first
+from agent.memory.page_runs import (
+    NO_PAGES,
+    Content,
+    Pages,
+    Runs,
+    no_runs,
+    runs_from_numbers,
+    without_first,
+)
 from agent.memory.page_runs import batches as split
 from agent.migration.stream import batches
 from agent.migration.stream.batches import (
@@ -30,7 +38,7 @@ from agent.migration.stream.batches import (
     encode_sums,
     to_send_again,
 )
-from agent.migration.stream.encoding import Content, Encoder, Packed, pages_at
+from agent.migration.stream.encoding import Encoder, Packed, pages_at
 from agent.migration.stream.io.connection import Stream
 from agent.migration.stream.io.pages import (
     PageStore,

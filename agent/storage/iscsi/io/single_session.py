@@ -8,9 +8,9 @@ from agent.io.clock import boottime
 from agent.storage.errors import DiskError, MediumError
 from agent.storage.iscsi import commands
 from agent.storage.iscsi.errors import SessionBroken
+from agent.storage.iscsi.exchange import Ask, Talk, asked, told
 from agent.storage.iscsi.io.connection import Connection
 from agent.storage.iscsi.tasks import Task, pieces_of
-from agent.witness.lun_register import Ask, Talk, asked, told
 from protocol.iscsi.names import lun_field
 from protocol.scsi.capacity import read_luns
 from protocol.scsi.errors import BadResponse

@@ -1,7 +1,5 @@
 """A VM that comes back to a node that has kept its pages."""
 
-import asyncio
-import socket
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
@@ -13,10 +11,8 @@ import pytest
 from agent.actions import SendLastPages, SendRound
 from agent.events import Connected, LastPagesSent, ReserveDone, RoundLanded, RoundSent, VmDestroyed
 from agent.memory.image_cache import ImagesKept, hashes_of
-from agent.memory.io import image_cache
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.io.image_cache import KeptImages, hash_image
-from protocol.errors import PeerUnreachable
 from protocol.messages import KeptImage, RoundRecord
 from protocol.migration_options import Compress, Travel
 from protocol.names import PAGE_BYTES, AttemptId, Verify, VmName, Workload
@@ -175,27 +171,3 @@ def test_an_image_is_hashed_page_by_page() -> None:
     memory.array[:] = random_pages(5000)
     assert np.array_equal(hash_image(memory), hashes_of(random_pages(5000)))
     memory.close()
-
-
-async def test_a_target_that_leaves_while_it_tells_ends_the_attempt_in_a_sentence() -> None:
-    here, there = socket.socketpair()
-    with here, there:
-        here.setblocking(False)
-        there.sendall(bytes(100))
-        there.close()
-        with pytest.raises(PeerUnreachable, match="kept"):
-            await image_cache.hear(here, 64)
-
-
-async def test_a_table_is_read_to_the_byte() -> None:
-    here, there = socket.socketpair()
-    with here, there:
-        here.setblocking(False)
-        there.setblocking(False)
-        table = hashes_of(random_pages(3000))
-        async with asyncio.TaskGroup() as group:
-            heard = group.create_task(image_cache.hear(here, 3000))
-            group.create_task(image_cache.tell(there, table))
-        there.send(b"next")
-        assert np.array_equal(heard.result(), table)
-        assert here.recv(10) == b"next"

@@ -26,7 +26,7 @@ from agent.memory.io.guest_memory import VmMemory
 from agent.memory.io.uffd_write_protect import track_writes
 from agent.memory.page_runs import Runs, batches, stripes
 from agent.migration.io.dirty_pages import DirtyPages
-from agent.migration.io.send_round import Pass, send_pass
+from agent.migration.io.precopy import Pass, send_pass
 from agent.migration.stream.io.receiver import Arrival, PageReceiver, RoundReceived
 from agent.migration.stream.io.sender import PageSender
 from protocol.migration_options import Marking

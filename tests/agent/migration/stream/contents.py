@@ -4,7 +4,7 @@ import random
 
 import numpy as np
 
-from agent.migration.stream.encoding import Content
+from agent.memory.page_runs import Content
 from protocol.names import PAGE_BYTES
 
 WORDS = PAGE_BYTES // 8

@@ -7,8 +7,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from agent.memory.page_runs import Content
 from agent.migration.stream.delta import PAGE_WORDS, apply, difference
-from agent.migration.stream.encoding import Content
 from protocol.errors import BadBatch
 from protocol.names import PAGE_BYTES
 from tests.agent.migration.stream.contents import empty, random_pages

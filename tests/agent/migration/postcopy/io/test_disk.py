@@ -21,7 +21,7 @@ from agent.migration.postcopy.events import (
 from protocol.messages import MissingPages
 from protocol.names import AttemptId, Epoch, Hold
 from tests.agent.io.machine import TRACKER, VM, A, E, Machine, connected
-from tests.agent.storage.vdisk.io.disk_machines import (
+from tests.agent.vm.io.disk_machines import (
     LEDGER,
     WORK,
     more,

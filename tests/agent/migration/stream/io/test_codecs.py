@@ -13,9 +13,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from agent.memory.io.guest_memory import VmMemory
-from agent.memory.page_runs import Runs, all_pages, runs_from_numbers
+from agent.memory.page_runs import Content, Runs, all_pages, runs_from_numbers
 from agent.migration.stream.batches import Kind
-from agent.migration.stream.encoding import Content
 from agent.migration.stream.io.codecs import StreamEncoder, decoder_for, encoders_for
 from agent.migration.stream.io.receiver import Arrival, PageReceiver, RoundReceived
 from agent.migration.stream.io.sender import PageSender, RoundSent

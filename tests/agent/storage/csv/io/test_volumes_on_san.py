@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from agent.storage.io.disk_loop_bridge import DiskDoor
+from agent.io.disk_loop_bridge import DiskDoor
 from agent.storage.iscsi.io.connection import Portal
 from agent.storage.iscsi.io.targets import Account, IscsiLuns, Settings
 from agent.storage.iscsi.session_states import Patience

@@ -8,9 +8,9 @@ import pytest
 from agent.actions import LeaveMirror, MirrorStorage, Note, SwitchStorage
 from agent.events import MirrorFailed, StorageCopied, StorageStands
 from agent.storage.reports import Said
-from agent.storage.vdisk import move_dispatch
-from agent.storage.vdisk.move import Asked, Copying, Failed, Mirrored, MoveEvent, State, step
+from agent.vm import storage_move_dispatch
 from agent.vm.registry import Phase, Vm, Vms
+from agent.vm.storage_move import Asked, Copying, Failed, Mirrored, MoveEvent, State, step
 from protocol.messages import (
     MoveStorage,
     StorageDecided,
@@ -126,16 +126,16 @@ def test_a_switch_that_nobody_consented_to_is_not_believed() -> None:
 
 def test_only_a_vm_that_runs_here_under_that_epoch_has_its_files_moved() -> None:
     vms = Vms()
-    assert move_dispatch.told(vms, MOVE) == [
+    assert storage_move_dispatch.told(vms, MOVE) == [
         Said(StorageMoveFailed, (VM, E, 2, "sql01 does not run here under epoch 4."))
     ]
-    assert move_dispatch.told(vms, STAYS) == [Said(StorageMoveEnded, (VM, E, 2))]
+    assert storage_move_dispatch.told(vms, STAYS) == [Said(StorageMoveEnded, (VM, E, 2))]
     vms.vms[VM] = here = Vm(VM, Epoch(5), OLD, Phase.HERE)
-    assert kinds(tuple(move_dispatch.told(vms, MOVE))) == [StorageMoveFailed]
+    assert kinds(tuple(storage_move_dispatch.told(vms, MOVE))) == [StorageMoveFailed]
     here.epoch, here.phase = E, Phase.CREATING
-    assert kinds(tuple(move_dispatch.told(vms, MOVE))) == [StorageMoveFailed]
+    assert kinds(tuple(storage_move_dispatch.told(vms, MOVE))) == [StorageMoveFailed]
     here.phase, here.spec = Phase.HERE, NEW
-    assert move_dispatch.told(vms, MOVE) == [
+    assert storage_move_dispatch.told(vms, MOVE) == [
         Said(StorageMoveFailed, (VM, E, 2, "Files of sql01 lie on Volume2 already."))
     ]
     assert here.move is None
@@ -144,11 +144,11 @@ def test_only_a_vm_that_runs_here_under_that_epoch_has_its_files_moved() -> None
 def test_the_vm_has_its_new_files_from_the_decision_on() -> None:
     vms = Vms()
     vms.vms[VM] = here = Vm(VM, E, OLD, Phase.HERE)
-    move_dispatch.told(vms, MOVE)
-    move_dispatch.happened(vms, StorageStands(VM, 2))
+    storage_move_dispatch.told(vms, MOVE)
+    storage_move_dispatch.happened(vms, StorageStands(VM, 2))
     assert here.spec == OLD
-    assert kinds(tuple(move_dispatch.again(vms))) == [StorageMirrored]
-    move_dispatch.told(vms, SWITCHED)
+    assert kinds(tuple(storage_move_dispatch.again(vms))) == [StorageMirrored]
+    storage_move_dispatch.told(vms, SWITCHED)
 
     assert (here.spec, here.move) == (NEW, None)
-    assert move_dispatch.again(vms) == []
+    assert storage_move_dispatch.again(vms) == []

@@ -39,7 +39,7 @@ from tests.agent.io.machine import (
     E,
     connected,
 )
-from tests.agent.storage.vdisk.io.disk_machines import (
+from tests.agent.vm.io.disk_machines import (
     DATABASE,
     LEDGER,
     NEXT,

@@ -13,7 +13,8 @@ from agent.guests.ledger import recorded
 from protocol.errors import Refused
 from protocol.names import AttemptId, Epoch, Hold, VmDisk, VmName, VolumeName
 from tests.agent.io.machine import VM, A, E, Machine
-from tests.agent.storage.vdisk.io.disk_machines import (
+from tests.agent.storage.vdisk.io.volume_model import ModelVhd, ModelVolume
+from tests.agent.vm.io.disk_machines import (
     DATA,
     DISK_BYTES,
     LEDGER,
@@ -28,7 +29,6 @@ from tests.agent.storage.vdisk.io.disk_machines import (
     until,
     with_guest,
 )
-from tests.agent.storage.vdisk.io.volume_model import ModelVhd, ModelVolume
 
 V2 = VolumeName("Volume2")
 THERE = replace(LEDGER, disks=(VmDisk(V2, DATA, DISK_BYTES),), home=V2)

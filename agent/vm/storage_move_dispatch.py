@@ -2,8 +2,8 @@
 
 from agent.actions import SwitchStorage
 from agent.events import MirrorEvent
-from agent.storage.vdisk.move import Asked, MoveEvent, absent, refused, step
 from agent.vm.registry import Outcome, Phase, Vm, Vms
+from agent.vm.storage_move import Asked, MoveEvent, absent, refused, step
 from protocol.messages import MoveOrder, MoveStorage
 
 

@@ -13,9 +13,9 @@ from hypothesis import strategies as st
 
 from agent.actions import ReadWitness, WriteWitness
 from agent.events import WitnessFailed, WitnessRead, WitnessWritten
+from agent.membership.heartbeat import Around
 from agent.membership.lease import NEVER
 from agent.witness.record import NOBODY, WitnessRecord
-from agent.witness.states import Around
 from agent.witness.voter import Carrier, Deed
 from protocol.names import (
     NodeName,

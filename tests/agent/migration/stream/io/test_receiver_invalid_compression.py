@@ -14,11 +14,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from agent.memory.io.guest_memory import VmMemory
-from agent.memory.page_runs import Runs, runs_from_numbers
+from agent.memory.page_runs import Content, Runs, runs_from_numbers
 from agent.migration.stream.batches import Kind, checksum_of, encode
 from agent.migration.stream.compression import Packer
 from agent.migration.stream.delta import difference
-from agent.migration.stream.encoding import Content
 from agent.migration.stream.io.codecs import decoder_for
 from agent.migration.stream.io.receiver import Arrival, PageReceiver, StreamFailed
 from protocol.errors import BadBatch

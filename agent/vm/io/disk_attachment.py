@@ -6,10 +6,10 @@ from collections.abc import Callable
 from agent.actions import MirrorStorage
 from agent.events import DiskFlows, DiskGone, DiskRefused, DiskStuck, Event, MirrorFailed
 from agent.storage.vdisk.io.mirror import MirroredDisk
-from agent.storage.vdisk.io.relocation import Relocation
 from agent.storage.vdisk.io.ring import Wanted
 from agent.storage.vdisk.io.server import AGAIN_S, END_WITHIN_S, FINAL, DiskServer
 from agent.vm.io.files import OpenDisks, Storage
+from agent.vm.io.storage_move import Relocation
 from agent.vm.io.worker_handle import VmWorker
 from protocol.errors import ClusterError
 from protocol.names import Epoch, VmName, VmSpec

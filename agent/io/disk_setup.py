@@ -5,7 +5,7 @@ import json
 from pathlib import Path
 
 from agent.io.clock import boottime
-from agent.storage.io.disk_loop_bridge import DiskDoor
+from agent.io.disk_loop_bridge import DiskDoor
 from agent.storage.iscsi.io.connection import Portal
 from agent.storage.iscsi.io.targets import Account, IscsiLuns
 from agent.validation.io.disk_tests import TrialDisks
