@@ -8,7 +8,7 @@ from typing import Any
 from agent import core as agent_core
 from agent.membership import heartbeat, restart_wait
 from agent.membership import views as agent_views
-from agent.migration import source, source_switchover
+from agent.migration import source
 from agent.migration.context import LeaderHeard
 from agent.migration.source_states import Deciding
 from agent.vm import holds, registry
@@ -347,7 +347,7 @@ def consent_before_the_target_has_it() -> contextlib.AbstractContextManager[None
             after, actions = last_pages_sent(state, sent, order, here)
             if isinstance(after, Deciding):
                 return after, actions
-            deciding, consented = source_switchover.consent(after.switch, order, here)
+            deciding, consented = source.consent(after.switch, order, here)
             return deciding, (*actions, *consented)
 
         return hasty

@@ -6,7 +6,7 @@ consented, so only the coordinator's decision ends it.
 
 from dataclasses import replace
 
-from agent import actions as deeds
+import agent.actions
 from agent.actions import (
     Action,
     Announce,
@@ -119,7 +119,7 @@ OfTheEdge = (
 
 
 def begin(order: Reserve, here: Here) -> Next:
-    reserve = deeds.Reserve(
+    reserve = agent.actions.Reserve(
         order.cluster,
         order.attempt,
         order.vm,
@@ -316,7 +316,7 @@ def _all_here(are_open: bool, order: Reserve) -> Next:
 
 def _open(order: Reserve) -> Action:
     """Under the epoch that every end of the attempt leads to, from here on."""
-    return deeds.OpenStorage(order.attempt, order.vm, Epoch(order.epoch + 1))
+    return agent.actions.OpenStorage(order.attempt, order.vm, Epoch(order.epoch + 1))
 
 
 def _resuming(

@@ -3,11 +3,11 @@
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from agent import queries
 from agent.actions import SampleWrites
 from agent.events import Answered
 from agent.forecast import sampling
 from agent.forecast.prediction import Sample
+from agent.validation import answers
 from agent.validation.actions import TakeMeasure
 from lab.simulation.guest import SimWorker
 from protocol.messages import Spread, Window, WritesForecast
@@ -39,6 +39,6 @@ def answering(agent: "SimAgent") -> dict[type[Any], Callable[[Any], None]]:
 
     def measure(action: TakeMeasure) -> None:
         """There is no machine to look at, and nothing to list."""
-        agent.feed(Answered(queries.answer(action.order, Surroundings(()))))
+        agent.feed(Answered(answers.answer(action.order, Surroundings(()))))
 
     return {SampleWrites: sample, TakeMeasure: measure}

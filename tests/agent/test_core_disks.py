@@ -6,8 +6,8 @@ from dataclasses import replace
 
 from agent.actions import Tell
 from agent.core import REPORT_EVERY_PINGS, AgentCore
-from agent.storage import events as words
-from protocol import messages as say
+from agent.storage import events
+from protocol import messages
 from protocol.disks import NO_KEY, DiskContent, DiskId, DiskName, DiskRole, DiskUse
 from protocol.names import Epoch, Incarnation, Term
 from tests.agent.leader import living, told, welcome
@@ -18,9 +18,9 @@ DISK = DiskId("6001")
 def with_disk() -> AgentCore:
     core = living()
     core.handle(
-        words.DisksSeen(
+        events.DisksSeen(
             (
-                words.SeenDisk(
+                events.SeenDisk(
                     DISK, 1 << 26, 512, "TEST", 1, 1, DiskContent.BLANK, "", Epoch(0), NO_KEY, 0
                 ),
             )
@@ -30,20 +30,20 @@ def with_disk() -> AgentCore:
     return core
 
 
-def use(core: AgentCore) -> say.UseDisks:
+def use(core: AgentCore) -> messages.UseDisks:
     one = DiskUse(DISK, DiskName("Cluster Disk 1"), DiskRole.AVAILABLE)
     cluster, term = core.record.cluster, core.record.highest_term
     assert cluster is not None
-    return say.UseDisks(cluster, term, core.incarnation, (one,))
+    return messages.UseDisks(cluster, term, core.incarnation, (one,))
 
 
 def registers(actions: list[object]) -> bool:
-    return any(isinstance(action, words.UseDisk) for action in actions)
+    return any(isinstance(action, events.UseDisk) for action in actions)
 
 
-def reports(actions: list[object]) -> list[say.DiskReport]:
+def reports(actions: list[object]) -> list[messages.DiskReport]:
     tells = [action.message for action in actions if isinstance(action, Tell)]
-    return [message for message in tells if isinstance(message, say.DiskReport)]
+    return [message for message in tells if isinstance(message, messages.DiskReport)]
 
 
 def test_the_leaders_order_is_obeyed_and_another_lifes_is_not() -> None:
@@ -72,7 +72,7 @@ def test_disks_are_reported_to_a_new_leader_and_again_now_and_then() -> None:
     spoken = [
         seq
         for seq in range(1, 2 * REPORT_EVERY_PINGS + 1)
-        if reports(told(core, say.Ping(cluster, newer, seq), 2.0))
+        if reports(told(core, messages.Ping(cluster, newer, seq), 2.0))
     ]
 
     assert spoken == [REPORT_EVERY_PINGS, 2 * REPORT_EVERY_PINGS]
@@ -83,14 +83,14 @@ def test_a_node_without_a_way_to_disks_says_nothing_of_them() -> None:
     cluster = core.record.cluster
     assert cluster is not None
 
-    assert not reports(told(core, say.Ping(cluster, core.record.highest_term, 5), 1.0))
+    assert not reports(told(core, messages.Ping(cluster, core.record.highest_term, 5), 1.0))
 
 
 def test_the_edge_hears_who_the_members_are() -> None:
     core = living()
-    seen = core.handle(words.DisksSeen(()), 1.0)
+    seen = core.handle(events.DisksSeen(()), 1.0)
 
-    members = [action.members for action in seen if isinstance(action, words.SetMembers)]
+    members = [action.members for action in seen if isinstance(action, events.SetMembers)]
 
     assert members
     assert core.incarnation in members[0]

@@ -7,8 +7,7 @@ import sys
 from collections.abc import Callable
 
 from agent.__main__ import main
-from agent.migration.io.source import Source
-from agent.migration.io.source_context import Outgoing
+from agent.migration.io.source import Outgoing, Source
 from protocol.messages import RoundRecord
 
 CUT_AT_PAGES = 2000

@@ -10,8 +10,7 @@ from agent.__main__ import main
 from agent.actions import Connect, SendRound
 from agent.memory.page_runs import all_pages, runs_from_numbers
 from agent.migration.io.dialer import Streams
-from agent.migration.io.source import Source
-from agent.migration.io.source_context import Outgoing
+from agent.migration.io.source import Outgoing, Source
 from agent.migration.stream.batches import HEADER_BYTES, Kind, encode
 from protocol.messages import OpenStorage
 from protocol.names import PAGE_BYTES, AttemptId, Epoch, VmName

@@ -7,7 +7,7 @@ replays alike: what a replay gives is what the owner had.
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from agent.storage.csvfs import journal_records as on_disk
+from agent.storage.csvfs import journal_records
 from agent.storage.csvfs.extents import Extent, blocks_for, merged, part, total_blocks, with_written
 from agent.storage.csvfs.journal_records import Change
 from agent.storage.csvfs.paths import folded
@@ -97,34 +97,34 @@ class Metadata:
     def apply(self, change: Change) -> Moves:
         """Raises `Damaged`, having changed nothing, if the change does not fit what is here."""
         match change:
-            case on_disk.FolderMade(file, parent, name):
+            case journal_records.FolderMade(file, parent, name):
                 self._add(Node(file, parent, name, True))
-            case on_disk.FileMade(file, parent, name, size_bytes, extents):
+            case journal_records.FileMade(file, parent, name, size_bytes, extents):
                 self._add(Node(file, parent, name, False, size_bytes, merged(extents)))
                 return Moves(taken=extents)
-            case on_disk.Deleted(file):
+            case journal_records.Deleted(file):
                 return self._delete(self._node(file))
-            case on_disk.Moved():
+            case journal_records.Moved():
                 return self._move(change)
-            case on_disk.Grown(file, size_bytes, extents):
+            case journal_records.Grown(file, size_bytes, extents):
                 node = self._file(file)
                 self._lay(node, size_bytes, merged([*node.extents, *extents]))
                 return Moves(taken=extents)
-            case on_disk.Truncated(file, size_bytes):
+            case journal_records.Truncated(file, size_bytes):
                 return self._truncate(self._file(file), size_bytes)
-            case on_disk.BecameWritten(file, first, blocks):
+            case journal_records.BecameWritten(file, first, blocks):
                 node = self._file(file)
                 self._lay(node, node.size_bytes, with_written(node.extents, first, blocks))
-            case on_disk.Granted():
+            case journal_records.Granted():
                 self._grant(change)
-            case on_disk.Returned(grant):
+            case journal_records.Returned(grant):
                 if grant not in self.grants:
                     raise Damaged(f"the journal returns grant {grant}, which nobody has")
                 return self._return([grant])
-            case on_disk.Fenced(holder):
+            case journal_records.Fenced(holder):
                 held = [grant.id for grant in self.grants.values() if grant.holder == holder]
                 return self._return(held)
-            case on_disk.LeaksMended():
+            case journal_records.LeaksMended():
                 return self._mend()
         return Moves()
 
@@ -169,7 +169,7 @@ class Metadata:
         self.cost_bytes -= node.cost_bytes
         return self._free(node.id, node.extents)
 
-    def _move(self, change: on_disk.Moved) -> Moves:
+    def _move(self, change: journal_records.Moved) -> Moves:
         node, moves = self._node(change.file), Moves()
         if change.replaced:
             moves = self._delete(self._file(change.replaced))
@@ -207,7 +207,7 @@ class Metadata:
 
     # ---- grants
 
-    def _grant(self, change: on_disk.Granted) -> None:
+    def _grant(self, change: journal_records.Granted) -> None:
         node = self._file(change.file)
         if change.grant in self.grants:
             raise Damaged(f"the journal gives grant {change.grant} twice")

@@ -7,7 +7,7 @@ from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any
 
-from agent.storage import events as words
+from agent.storage import events
 from agent.storage.csv import client_events, owner_events
 from agent.storage.csv.client_events import ClientEvent, Place
 from agent.storage.csv.io.client import VolumeUse
@@ -38,7 +38,7 @@ SIZES_AGAIN_S = 2.0
 class Shared:
     """A volume as the coordinator placed it, and this node's use of it."""
 
-    def __init__(self, reach: words.ReachVolume, use: VolumeUse) -> None:
+    def __init__(self, reach: events.ReachVolume, use: VolumeUse) -> None:
         self.reach = reach
         self.use = use
 
@@ -72,7 +72,7 @@ class NodeDisks:
         self._shared: dict[DiskId, Shared] = {}
         self._members: frozenset[Incarnation] = frozenset()
         self._jobs: set[asyncio.Task[None]] = set()
-        self._told: words.DisksSeen | None = None
+        self._told: events.DisksSeen | None = None
 
     def begin(self) -> None:
         self._luns.watch(self._changed, self._conflicted)
@@ -97,40 +97,40 @@ class NodeDisks:
 
     def do(self, action: DiskAction) -> None:
         match action:
-            case words.UseDisk(disk, key):
+            case events.UseDisk(disk, key):
                 self._keys[disk] = key
                 if (lun := self._luns.luns.get(disk)) is not None:
                     lun.use(key)
-            case words.LetGo(disk):
+            case events.LetGo(disk):
                 self._let_go(disk)
-            case words.AdmitDisk(disk, registrations):
+            case events.AdmitDisk(disk, registrations):
                 if (lun := self._luns.luns.get(disk)) is not None:
                     lun.admit(registrations)
                 self._see(disk)
-            case words.RemoveLives():
+            case events.RemoveLives():
                 self._job(self._remove(action))
-            case words.TakeDisk():
+            case events.TakeDisk():
                 self._take(action)
-            case words.GiveDisk(disk, epoch, clear):
+            case events.GiveDisk(disk, epoch, clear):
                 ownership = self._owned_disks.get(disk)
                 if ownership is None or ownership.owner.epoch != epoch:
-                    self._feed(words.DiskGiven(disk, epoch, is_clean=True))
+                    self._feed(events.DiskGiven(disk, epoch, is_clean=True))
                 else:
                     ownership.feed(owner_events.ReleaseOrdered(clear))
-            case words.FormatVolume():
+            case events.FormatVolume():
                 self._job(self._format(action))
-            case words.LookOver():
+            case events.LookOver():
                 self._job(self._look_over(action))
-            case words.RemoveFolder():
+            case events.RemoveFolder():
                 self._job(self._remove_folder(action))
-            case words.ReachVolume():
+            case events.ReachVolume():
                 self._reach(action)
-            case words.LeaveVolume(disk):
+            case events.LeaveVolume(disk):
                 if (shared := self._shared.pop(disk, None)) is not None:
                     self._folders.hide(shared.reach.volume)
                     self._job(shared.use.end())
                     self._changed()
-            case words.SetMembers(members):
+            case events.SetMembers(members):
                 self._members = members
                 for ownership in self._owned_disks.values():
                     ownership.feed(owner_events.MembersChanged(members))
@@ -152,7 +152,7 @@ class NodeDisks:
                 lun.use(wanted)  # it may have been seen only now
             self._see(disk)
         folders = self._folders
-        seen = words.DisksSeen(
+        seen = events.DisksSeen(
             tuple(self._seen(disk, lun) for disk, lun in sorted(self._luns.luns.items())),
             folders.root,
             folders.trouble,
@@ -200,7 +200,7 @@ class NodeDisks:
             return  # a key that was given up was to be preempted
         self._lost[disk] = reason or "Its key was taken away."
         # First, or an owner would only seem to have given up what it has lost.
-        self._feed(words.DiskConflicted(disk, key, reason))
+        self._feed(events.DiskConflicted(disk, key, reason))
         self._see(disk)
 
     def _let_go(self, disk: DiskId) -> None:
@@ -222,7 +222,7 @@ class NodeDisks:
             self._keys[disk] = NO_KEY
             if lun is not None:
                 lun.let_go()
-            self._feed(words.KeyGivenUp(disk, key))
+            self._feed(events.KeyGivenUp(disk, key))
 
     async def _tell_sizes(self) -> None:
         while True:
@@ -235,7 +235,7 @@ class NodeDisks:
         self._contents[disk] = await content_of(lun)
         self._changed()
 
-    async def _remove(self, action: words.RemoveLives) -> None:
+    async def _remove(self, action: events.RemoveLives) -> None:
         disk, lives = action.disk, action.lives
         ownership = self._owned_disks.get(disk)
         if ownership is not None:
@@ -249,14 +249,14 @@ class NodeDisks:
                 reason = error.sentence
         if ownership is not None and not reason:
             ownership.feed(owner_events.LivesGone(lives))
-        self._feed(words.LivesRemoved(disk, lives, reason))
+        self._feed(events.LivesRemoved(disk, lives, reason))
 
     # ---- owning
 
     def owned(self, disk: DiskId) -> Ownership | None:
         return self._owned_disks.get(disk)
 
-    def _take(self, action: words.TakeDisk) -> None:
+    def _take(self, action: events.TakeDisk) -> None:
         disk, epoch = action.disk, action.epoch
         ownership = self._owned_disks.get(disk)
         if ownership is not None and ownership.owner.epoch == epoch:
@@ -264,7 +264,7 @@ class NodeDisks:
             return
         lun, key = self._luns.luns.get(disk), self._keys.get(disk, NO_KEY)
         if lun is None or key == NO_KEY or not lun.is_usable:
-            self._feed(words.DiskTaken(disk, epoch, "No path to the disk is registered here."))
+            self._feed(events.DiskTaken(disk, epoch, "No path to the disk is registered here."))
             return
         owner = VolumeOwner(action.cluster, self.me, key, epoch, self._members)
         said = partial(self._said, disk, epoch)
@@ -279,10 +279,10 @@ class NodeDisks:
                 self._job(self._taken(self._owned_disks[disk], disk, epoch))
             case owner_events.SayTaken(reason):
                 self._owned_disks.pop(disk, None)
-                self._feed(words.DiskTaken(disk, epoch, reason))
+                self._feed(events.DiskTaken(disk, epoch, reason))
             case owner_events.SayGiven(is_clean, reason):
                 self._owned_disks.pop(disk, None)
-                self._feed(words.DiskGiven(disk, epoch, is_clean, reason))
+                self._feed(events.DiskGiven(disk, epoch, is_clean, reason))
         if (shared := self._shared.get(disk)) is not None:
             self._show(disk, shared.use.client.access, shared.use.client.reason)
 
@@ -290,9 +290,9 @@ class NodeDisks:
         """Another node may have changed it since it was read: nobody decides by what it held."""
         await self._read(disk, ownership.lun)
         if self._owned_disks.get(disk) is ownership:
-            self._feed(words.DiskTaken(disk, epoch))
+            self._feed(events.DiskTaken(disk, epoch))
 
-    async def _format(self, action: words.FormatVolume) -> None:
+    async def _format(self, action: events.FormatVolume) -> None:
         disk, epoch, label = action.disk, action.epoch, action.label
         ownership, reason = self._owned_disks.get(disk), "This node does not own the disk."
         if ownership is not None and await ownership.settled():
@@ -306,12 +306,12 @@ class NodeDisks:
                 reason = error.sentence
                 ownership.feed(owner_events.Faulted(reason))
             await self._read(disk, ownership.lun)
-        self._feed(words.VolumeMade(disk, epoch, label, reason))
+        self._feed(events.VolumeMade(disk, epoch, label, reason))
 
-    async def _look_over(self, action: words.LookOver) -> None:
+    async def _look_over(self, action: events.LookOver) -> None:
         ownership = self._owned_disks.get(action.disk)
         service = None if ownership is None else ownership.service
-        answer = partial(words.VolumeLookedOver, action.disk, action.epoch, action.check)
+        answer = partial(events.VolumeLookedOver, action.disk, action.epoch, action.check)
         if service is None:
             self._feed(answer(0, (), "The volume is not mounted here."))
             return
@@ -319,7 +319,7 @@ class NodeDisks:
         findings = tuple(finding.sentence for finding in report.findings[:FINDINGS_MAX])
         self._feed(answer(report.files, findings))
 
-    async def _remove_folder(self, action: words.RemoveFolder) -> None:
+    async def _remove_folder(self, action: events.RemoveFolder) -> None:
         ownership, reason = self._owned_disks.get(action.disk), ""
         service = None if ownership is None else ownership.service
         if service is None or service.owner.epoch != action.epoch:
@@ -330,7 +330,7 @@ class NodeDisks:
             except (DiskError, VolumeError) as error:
                 reason = error.sentence
         told = action.disk, action.epoch, action.vm, action.vm_epoch
-        self._feed(words.FolderRemoved(*told, reason))
+        self._feed(events.FolderRemoved(*told, reason))
 
     # ---- using
 
@@ -340,7 +340,7 @@ class NodeDisks:
                 return shared.use
         return None
 
-    def _reach(self, reach: words.ReachVolume) -> None:
+    def _reach(self, reach: events.ReachVolume) -> None:
         self._folders.name_root(reach.root)
         disk = reach.disk
         shared = self._shared.get(disk)
@@ -360,7 +360,7 @@ class NodeDisks:
         self._see(disk)
         self._show(disk, shared.use.client.access, shared.use.client.reason)
 
-    def _place(self, reach: words.ReachVolume) -> Place:
+    def _place(self, reach: events.ReachVolume) -> Place:
         owner = reach.owner
         if owner is None:
             return Place(reach.epoch, None, reach.mode)
@@ -400,4 +400,4 @@ class NodeDisks:
             self._folders.hide(reach.volume)
         elif reach.root:  # a VM's own disk is in no folder
             self._folders.show(status, owner)
-        self._feed(words.VolumeTurned(status))
+        self._feed(events.VolumeTurned(status))

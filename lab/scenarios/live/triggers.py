@@ -3,7 +3,7 @@
 import contextlib
 from collections.abc import AsyncIterator
 
-from agent.migration.source_switchover import words_of_consent
+from agent.migration.source import words_of_consent
 from cli.errors import NoApi
 from lab.cluster import Cluster
 from lab.errors import LabError

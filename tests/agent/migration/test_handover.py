@@ -10,8 +10,7 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from agent import actions as deeds
-from agent import events
+from agent import actions, events
 from agent.core import AgentCore
 from protocol import messages
 from protocol.messages import Decided, Ended, RoundRecord
@@ -81,39 +80,39 @@ class World:
 
     # ---- the edge
 
-    def carry_out(self, name: str, action: deeds.Action) -> None:
+    def carry_out(self, name: str, action: actions.Action) -> None:
         match action:
-            case deeds.CreateVm(vm, epoch, _, holds):
+            case actions.CreateVm(vm, epoch, _, holds):
                 self.guests[name] = Guest(epoch, holds)
                 self.happen(name, events.VmCreated(vm))
-            case deeds.Reserve(vm=vm, epoch=epoch):
+            case actions.Reserve(vm=vm, epoch=epoch):
                 self.guests[name] = Guest(epoch, Hold.ATTEMPT)
                 self.happen(name, events.ReserveDone(A))
-            case deeds.SetHolds(vm, epoch, holds):
+            case actions.SetHolds(vm, epoch, holds):
                 self.set_holds(name, vm, Guest(epoch, holds))
-            case deeds.DestroyVm(vm):
+            case actions.DestroyVm(vm):
                 self.guests.pop(name, None)
                 self.happen(name, events.VmDestroyed(vm))
-            case deeds.Connect():
+            case actions.Connect():
                 self.connect()
-            case deeds.SendRound(_, number):
+            case actions.SendRound(_, number):
                 record = RoundRecord(number, 64 if number == 0 else 8, 0, 4096, 0.1, 0)
                 self.happen(name, events.RoundSent(A, record))
                 self.cross(TARGET, events.RoundLanded(A, number, record.pages))
-            case deeds.SendLastPages(_, number):
+            case actions.SendLastPages(_, number):
                 assert self.running() == []
                 record = RoundRecord(number, 2, 0, 4096, 0.1, 0)
                 self.happen(name, events.LastPagesSent(A, record, b"d", 0.0))
                 self.cross(TARGET, events.RoundLanded(A, number, 2))
-            case deeds.SayToPeer(_, message):
+            case actions.SayToPeer(_, message):
                 self.cross(other(name), events.PeerSaid(A, message))
-            case deeds.DigestMemory():
+            case actions.DigestMemory():
                 self.happen(name, events.MemoryDigested(A, b"d", 0.0))
-            case deeds.OpenStorage():
+            case actions.OpenStorage():
                 self.happen(name, events.StorageDone(A))
-            case deeds.CloseAttempt():
+            case actions.CloseAttempt():
                 self.lose_connection()
-            case deeds.Tell(message):
+            case actions.Tell(message):
                 self.words += self.is_armed
                 if self.words == self.unheard_at:
                     self.lose_link(name)
@@ -325,8 +324,8 @@ def test_a_node_that_never_heard_of_the_attempt_confirms_its_abort() -> None:
 
     (hold, tell) = fresh.cores[SOURCE].handle(events.Told(again), 2.0)
 
-    assert hold == deeds.SetHolds(VM, Epoch(3), Hold.NONE)
-    assert isinstance(tell, deeds.Tell)
+    assert hold == actions.SetHolds(VM, Epoch(3), Hold.NONE)
+    assert isinstance(tell, actions.Tell)
     said = world.ended[SOURCE]
     head = (said.cluster, said.term, said.incarnation, AttemptId(2))
     assert tell.message == messages.Ended(*head, True, Decision.ABORTED, ()), "nothing to recount"

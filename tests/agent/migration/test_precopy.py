@@ -18,6 +18,7 @@ from agent.actions import (
 )
 from agent.config import Limits
 from agent.events import Connected, GuestPaused, PagesMoved, PeerLost, PeerSaid, RoundSent
+from agent.migration import target, target_states
 from agent.migration.context import DeadlinePassed, Here, IllegalEvent, LeaderHeard, VmLost
 from agent.migration.precopy import RESUMES_MAX, decision_on
 from agent.migration.reconnect_events import (
@@ -46,10 +47,7 @@ from agent.migration.source_states import (
     deadline_s,
     throttle_of,
 )
-from agent.migration.target import step as target_step
 from agent.migration.target_states import AwaitingSource, Gathering, Receiving
-from agent.migration.target_states import GivenUp as TargetGivenUp
-from agent.migration.target_states import deadline_s as target_deadline_s
 from agent.policies import BUILT_IN, Another, Decision, Policy, PostCopy, Seen
 from protocol.messages import Progress, RoundEnded, RoundReceived, RoundRecord
 from protocol.migration_options import Travel
@@ -512,25 +510,25 @@ def test_from_the_pause_on_a_break_ends_the_attempt() -> None:
 
 
 def test_the_target_keeps_its_place_and_counts_from_the_round_that_broke_off() -> None:
-    state, actions = target_step(Receiving(2), CopyBroke(A, "reset"), RESERVED, here(), 2.0)
+    state, actions = target.step(Receiving(2), CopyBroke(A, "reset"), RESERVED, here(), 2.0)
     assert (state, actions) == (AwaitingSource(2.0, "reset"), (AwaitSource(A),))
 
-    state, actions = target_step(state, SourceReturned(A, 2), RESERVED, here(), 3.0)
+    state, actions = target.step(state, SourceReturned(A, 2), RESERVED, here(), 3.0)
     assert (state, actions) == (Receiving(1), ())
 
 
 def test_a_place_that_no_source_comes_back_to_is_given_back() -> None:
     limits = Limits(resume_grace_s=4.0)
     state = AwaitingSource(2.0, "reset")
-    assert target_deadline_s(state, limits) == 14.0
+    assert target_states.deadline_s(state, limits) == 14.0
 
-    after, actions = target_step(state, DeadlinePassed(), RESERVED, here(limits=limits), 14.0)
+    after, actions = target.step(state, DeadlinePassed(), RESERVED, here(limits=limits), 14.0)
 
-    assert isinstance(after, TargetGivenUp)
+    assert isinstance(after, target_states.GivenUp)
     assert of(DestroyVm, actions) == [DestroyVm(VM)]
 
 
 def test_a_target_that_has_heard_of_the_pause_waits_for_nobody() -> None:
-    after, _ = target_step(Gathering(DEVICE), CopyBroke(A, "reset"), RESERVED, here(), 2.0)
+    after, _ = target.step(Gathering(DEVICE), CopyBroke(A, "reset"), RESERVED, here(), 2.0)
 
-    assert isinstance(after, TargetGivenUp)
+    assert isinstance(after, target_states.GivenUp)

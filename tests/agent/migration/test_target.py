@@ -3,7 +3,7 @@ from typing import get_args
 
 import pytest
 
-from agent import actions as deeds
+import agent.actions
 from agent.actions import (
     Announce,
     CloseAttempt,
@@ -268,7 +268,7 @@ def test_every_state_has_a_step_by_its_name() -> None:
 def test_a_migration_that_meets_no_trouble() -> None:
     state, actions = begin(ORDER, here())
     (reserve,) = actions
-    assert isinstance(reserve, deeds.Reserve)
+    assert isinstance(reserve, agent.actions.Reserve)
     assert reserve.source_incarnation == life("a")
 
     state, actions = step(state, ReserveDone(A), ORDER, here(), 1.0)
@@ -284,7 +284,7 @@ def test_a_migration_that_meets_no_trouble() -> None:
     state, actions = step(state, MemoryDigested(A, b"d", 0.01), ORDER, here(), 1.0)
     assert actions == (SayToPeer(A, StateReceived(A, b"d", 0.01)),)
     state, actions = step(state, PeerSaid(A, OpenStorage(A, E)), ORDER, here(), 1.0)
-    assert actions == (deeds.OpenStorage(A, VM, Epoch(E + 1)),)
+    assert actions == (agent.actions.OpenStorage(A, VM, Epoch(E + 1)),)
     state, actions = step(state, StorageDone(A), ORDER, here(), 1.0)
     assert actions == (SayToPeer(A, StorageOpened(A)),)
 
@@ -313,7 +313,7 @@ def test_pages_and_state_may_come_in_any_order(late: bool) -> None:
     assert actions[-1] == DigestMemory(A, Verify.FULL)
 
 
-OPENS = deeds.OpenStorage(A, VM, Epoch(E + 1))
+OPENS = agent.actions.OpenStorage(A, VM, Epoch(E + 1))
 READY = SayToPeer(A, StorageOpened(A))
 
 

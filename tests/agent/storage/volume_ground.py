@@ -14,7 +14,7 @@ from agent.storage.iscsi.io.lun import Luns
 from agent.storage.machine import Storage
 from agent.storage.reports import Said
 from agent.vm.registry import Outcome
-from protocol import messages as say
+from protocol import messages
 from protocol.disks import (
     GENERATION_LAST,
     DiskId,
@@ -102,12 +102,12 @@ class Node:
         self.changed.set()
 
     @property
-    def report(self) -> say.DiskReport:
-        return next(said for said in reversed(self.said) if isinstance(said, say.DiskReport))
+    def report(self) -> messages.DiskReport:
+        return next(said for said in reversed(self.said) if isinstance(said, messages.DiskReport))
 
     @property
     def reported(self) -> tuple[DiskStatus, ...]:
-        reports = [said for said in self.said if isinstance(said, say.DiskReport)]
+        reports = [said for said in self.said if isinstance(said, messages.DiskReport)]
         return reports[-1].disks if reports else ()
 
     @property
@@ -181,28 +181,28 @@ class Ground:
 
     async def grant(self, node: Node) -> None:
         use = DiskUse(self.disk, DiskName("Cluster Disk 1"), DiskRole.CSV)
-        node.tell(say.UseDisks(CLUSTER, TERM, node.me, (use,)))
+        node.tell(messages.UseDisks(CLUSTER, TERM, node.me, (use,)))
         await node.until(lambda: bool(node.reported) and node.reported[0].key != b"")
         count = node.report.disks[0].registrations
-        node.tell(say.GrantDisk(CLUSTER, TERM, node.me, self.disk, count))
+        node.tell(messages.GrantDisk(CLUSTER, TERM, node.me, self.disk, count))
 
     async def format(self, owner: Node) -> None:
         self.epoch += 1
         epoch = Epoch(self.epoch)
-        owner.tell(say.FormatDisk(CLUSTER, TERM, owner.me, self.disk, epoch, "Volume1", False))
-        done = await owner.heard(say.DiskFormatted, self.epoch)
-        assert isinstance(done, say.DiskFormatted)
+        owner.tell(messages.FormatDisk(CLUSTER, TERM, owner.me, self.disk, epoch, "Volume1", False))
+        done = await owner.heard(messages.DiskFormatted, self.epoch)
+        assert isinstance(done, messages.DiskFormatted)
         assert not done.reason, done.reason
         await self._own(owner)
 
     async def _own(self, owner: Node) -> None:
-        owner.said = [said for said in owner.said if not isinstance(said, say.DiskOwned)]
-        order = say.OwnDisk(
+        owner.said = [said for said in owner.said if not isinstance(said, messages.DiskOwned)]
+        order = messages.OwnDisk(
             CLUSTER, TERM, owner.me, self.disk, Epoch(self.epoch), DiskRole.CSV, VOLUME, self.mode
         )
         owner.tell(order)
-        done = await owner.heard(say.DiskOwned, self.epoch)
-        assert isinstance(done, say.DiskOwned)
+        done = await owner.heard(messages.DiskOwned, self.epoch)
+        assert isinstance(done, messages.DiskOwned)
         assert not done.reason, done.reason
         self.owner = owner
         self.place()
@@ -211,7 +211,7 @@ class Ground:
         owner = None if self.owner is None else self.owner.member
         for node in self.nodes.values():
             node.tell(
-                say.VolumeAt(
+                messages.VolumeAt(
                     CLUSTER,
                     TERM,
                     node.me,
@@ -229,9 +229,9 @@ class Ground:
         """Planned: the old owner gives it up first."""
         old = self.owner
         assert old is not None
-        old.tell(say.ReleaseDisk(CLUSTER, TERM, old.me, self.disk, Epoch(self.epoch)))
-        done = await old.heard(say.DiskReleased, self.epoch)
-        assert isinstance(done, say.DiskReleased)
+        old.tell(messages.ReleaseDisk(CLUSTER, TERM, old.me, self.disk, Epoch(self.epoch)))
+        done = await old.heard(messages.DiskReleased, self.epoch)
+        assert isinstance(done, messages.DiskReleased)
         assert done.is_clean, done.reason
         await self.take_over(to)
 
@@ -246,7 +246,7 @@ class Ground:
 
     async def fence(self, victim: Node, by: Node, generation: int = GENERATION_LAST) -> None:
         lives = (FencedLife(victim.me, generation),)
-        by.tell(say.FenceDisk(CLUSTER, TERM, by.me, self.disk, lives))
-        done = await by.heard(say.DiskFenced)
-        assert isinstance(done, say.DiskFenced)
+        by.tell(messages.FenceDisk(CLUSTER, TERM, by.me, self.disk, lives))
+        done = await by.heard(messages.DiskFenced)
+        assert isinstance(done, messages.DiskFenced)
         assert not done.reason, done.reason

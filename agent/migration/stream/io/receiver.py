@@ -9,8 +9,8 @@ from dataclasses import dataclass
 import numpy as np
 import xxhash
 
+from agent.memory import page_runs
 from agent.memory.page_runs import Content, PageMap, Pages, Runs
-from agent.memory.page_runs import batches as split
 from agent.migration.stream import batches
 from agent.migration.stream.batches import (
     DECODED,
@@ -216,7 +216,7 @@ class PageReceiver:
             for number, (here, there) in enumerate(zip(sums, decode_sums(trailer), strict=True))
             if here != there
         ]
-        pieces = split(runs, PIECE_PAGES) if doubted else []
+        pieces = page_runs.batches(runs, PIECE_PAGES) if doubted else []
         if header.kind is Kind.LIVE:
             self._stream.send(encode_answer(doubted))
             self._doubt([pieces[number] for number in doubted], header, tally)

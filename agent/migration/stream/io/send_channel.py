@@ -12,6 +12,7 @@ from collections.abc import Iterator
 
 import numpy as np
 
+from agent.memory import page_runs
 from agent.memory.io.mapping import is_hole
 from agent.memory.page_runs import (
     NO_PAGES,
@@ -22,7 +23,6 @@ from agent.memory.page_runs import (
     runs_from_numbers,
     without_first,
 )
-from agent.memory.page_runs import batches as split
 from agent.migration.stream import batches
 from agent.migration.stream.batches import (
     ANSWER_BYTES,
@@ -137,8 +137,8 @@ class Lane:
     def _batches_of(self, job: Round, runs: Runs) -> Iterator[Runs]:
         """Each when its turn has come: whether pages are packed changes within a round."""
         most = batch_pages(job.pace.rate_bytes_per_s, PAGE_BYTES, self._most_pages(job))
-        for batch in split(runs, most):
-            yield from split(batch, self._packed_pages) if self._packs else [batch]
+        for batch in page_runs.batches(runs, most):
+            yield from page_runs.batches(batch, self._packed_pages) if self._packs else [batch]
 
     def _most_pages(self, job: Round) -> int:
         if self._encoder is not None:
@@ -164,7 +164,7 @@ class Lane:
         elif _sums_in_place(job) and len(runs) * IN_PLACE_RUN_PAGES <= runs.pages:
             self._send_in_place(job, runs)
         else:
-            for part in split(runs, STAGED_PAGES_MAX):
+            for part in page_runs.batches(runs, STAGED_PAGES_MAX):
                 self._send_gathered(job, part, packs=False)
         sent_bytes = self.tally.wire_bytes - before_bytes
         job.pace.spend(sent_bytes)
@@ -234,7 +234,7 @@ class Lane:
         runs, answer = self._unanswered.popleft(), memoryview(bytearray(ANSWER_BYTES))
         self.stream.receive_into(answer)
         doubted = decode_answer(answer, runs.pages)
-        pieces = split(runs, PIECE_PAGES) if doubted else []
+        pieces = page_runs.batches(runs, PIECE_PAGES) if doubted else []
         for piece in (pieces[number] for number in doubted):
             again = to_send_again(piece, job.written(piece))
             self.tally.pages -= piece.pages

@@ -27,7 +27,7 @@ from agent.storage.csvfs.extents import Extent, blocks_for, total_blocks
 from agent.storage.errors import Conflict, PathLost, VolumeError, told
 from agent.storage.io.disk_loop import whole
 from agent.storage.iscsi.io.lun import Lun
-from protocol import messages as say
+from protocol import messages
 from protocol.disks import VolumeAccess
 from protocol.errors import ClusterError, PeerUnreachable
 from protocol.messages import VolumeAnswer, VolumeRequest
@@ -92,15 +92,17 @@ class VolumeUse:
                 self._give_up(generation)
             case client_events.AskRedirect(turn, generation):
                 agreed: ClientEvent = client_events.RedirectAgreed(turn)
-                self._job(self._agree(agreed, lambda number: say.Redirect(number, generation)))
+                self._job(self._agree(agreed, lambda number: messages.Redirect(number, generation)))
             case client_events.AskDirect(turn):
                 agreed = client_events.DirectAgreed(turn)
-                self._job(self._agree(agreed, lambda number: say.GoDirect(number)))
+                self._job(self._agree(agreed, lambda number: messages.GoDirect(number)))
             case client_events.AskFile(handle, path, is_writable, vm, vm_epoch):
                 words = path, is_writable, vm, vm_epoch
-                self._job(self._find(handle, epoch, lambda number: say.OpenFile(number, *words)))
+                self._job(
+                    self._find(handle, epoch, lambda number: messages.OpenFile(number, *words))
+                )
             case client_events.LookAgain(handle, grant):
-                look = partial(say.LookAtFile, grant=grant, first=0)
+                look = partial(messages.LookAtFile, grant=grant, first=0)
                 self._job(self._find(handle, epoch, look))
             case client_events.ReturnGrant(grant):
                 self._job(self._return(grant))
@@ -169,22 +171,24 @@ class VolumeUse:
     async def _found(
         self, link: OwnerLink, handle: int, epoch: Epoch, opened: VolumeAnswer
     ) -> None:
-        assert isinstance(opened, say.FileOpened), "the owner answers with what it opened"
+        assert isinstance(opened, messages.FileOpened), "the owner answers with what it opened"
         extents = await self._extents(link, opened)
         while total_blocks(extents) != blocks_for(opened.size_bytes):
             # It was converted between two answers: what they say does not fit together.
-            opened = await self._ask(link, say.LookAtFile(next(self._numbers), opened.grant, 0))
-            assert isinstance(opened, say.FileOpened), "the owner answers with what it opened"
+            opened = await self._ask(
+                link, messages.LookAtFile(next(self._numbers), opened.grant, 0)
+            )
+            assert isinstance(opened, messages.FileOpened), "the owner answers with what it opened"
             extents = await self._extents(link, opened)
         self.feed(client_events.FileFound(handle, epoch, opened.grant, opened.size_bytes, extents))
 
-    async def _extents(self, link: OwnerLink, opened: say.FileOpened) -> tuple[Extent, ...]:
+    async def _extents(self, link: OwnerLink, opened: messages.FileOpened) -> tuple[Extent, ...]:
         """All of them, answer by answer."""
         extents, more = extents_of(opened), opened
         while more.extents and len(extents) < more.extents_total:
-            look = say.LookAtFile(next(self._numbers), opened.grant, len(extents))
+            look = messages.LookAtFile(next(self._numbers), opened.grant, len(extents))
             answer = await self._ask(link, look)
-            assert isinstance(answer, say.FileOpened), "the owner answers with what it opened"
+            assert isinstance(answer, messages.FileOpened), "the owner answers with what it opened"
             more = answer
             extents += extents_of(more)
         return extents
@@ -193,7 +197,7 @@ class VolumeUse:
         if self._link is not None:
             # One that was fenced, or is lost with its owner, is gone as well.
             with contextlib.suppress(ClusterError, TimeoutError):
-                await self._ask(self._link, say.CloseFile(next(self._numbers), grant))
+                await self._ask(self._link, messages.CloseFile(next(self._numbers), grant))
 
     async def ask(self, make: Callable[[int], VolumeRequest]) -> VolumeAnswer:
         """A question about names: waits for an owner; `VolumeError` is its no.
@@ -222,7 +226,7 @@ class VolumeUse:
         except PeerUnreachable:
             await asyncio.sleep(0)  # whoever asks again at once lets the link find that out
             raise
-        if not isinstance(answer, say.Failed):
+        if not isinstance(answer, messages.Failed):
             return answer
         if answer.code in PASSING:
             if link is self._link:
@@ -265,7 +269,7 @@ class VolumeUse:
                         return
                 case client_events.ThroughOwner(turn, grant):
                     number = next(self._numbers)
-                    request = say.ReadFile(number, grant, offset, len(target))
+                    request = messages.ReadFile(number, grant, offset, len(target))
                     if await self._through(turn, request, (), target):
                         return
                 case _:
@@ -285,7 +289,7 @@ class VolumeUse:
                     await self._convert(handle, turn, grant, offset, length)
                 case client_events.ThroughOwner(turn, grant):
                     number = next(self._numbers)
-                    request = say.WriteFile(number, grant, offset, durable, length)
+                    request = messages.WriteFile(number, grant, offset, durable, length)
                     if await self._through(turn, request, buffers):
                         return
                 case _:
@@ -300,7 +304,7 @@ class VolumeUse:
                     if await self._straight(turn, lambda lun: lun.flush()):
                         return
                 case client_events.ThroughOwner(turn, _):
-                    if await self._through(turn, say.FlushVolume(next(self._numbers))):
+                    if await self._through(turn, messages.FlushVolume(next(self._numbers))):
                         return
                 case _:
                     await self._otherwise(way)
@@ -364,7 +368,9 @@ class VolumeUse:
         try:
             with self._under_way.counted(turn), contextlib.suppress(PeerUnreachable, TimeoutError):
                 number = next(self._numbers)
-                opened = await self._ask(link, say.ConvertExtents(number, grant, low, high - low))
+                opened = await self._ask(
+                    link, messages.ConvertExtents(number, grant, low, high - low)
+                )
                 await self._found(link, handle, epoch, opened)
         finally:
             preparing.answered((low, high))

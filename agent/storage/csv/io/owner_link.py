@@ -10,7 +10,7 @@ from agent.storage.csv.client_events import Address, ClientEvent, Place
 from agent.storage.csv.io.framing import Buffers, Wire
 from agent.storage.csv.io.ownership import Ownership
 from agent.storage.io.disk_loop import whole
-from protocol import messages as say
+from protocol import messages
 from protocol.disks import DiskId
 from protocol.errors import BadFrame, PeerUnreachable
 from protocol.messages import VolumeAnswer, VolumeMessage, VolumeRequest
@@ -65,7 +65,7 @@ class RemoteLink:
         to: Place,
         feed: Callable[[ClientEvent], None],
     ) -> None:
-        self._hello = say.Attach(cluster, disk, to.epoch, me)
+        self._hello = messages.Attach(cluster, disk, to.epoch, me)
         self._to = to
         self._feed = feed
         self._line: _Line | None = None
@@ -119,21 +119,26 @@ class RemoteLink:
 
         def said(message: VolumeMessage, payload: memoryview | None) -> None:
             match message:
-                case say.Attached() if not greeted.done():
+                case messages.Attached() if not greeted.done():
                     greeted.set_result("")
-                case say.Failed(0, _, reason):
+                case messages.Failed(0, _, reason):
                     if greeted.done():
                         wire.abort(reason)
                     else:
                         greeted.set_result(reason)
-                case say.FileOpened() | say.FolderListed() | say.FileRead() | say.Done():
+                case (
+                    messages.FileOpened()
+                    | messages.FolderListed()
+                    | messages.FileRead()
+                    | messages.Done()
+                ):
                     _answer(asked, message)
-                case say.Failed():
+                case messages.Failed():
                     _answer(asked, message)
                 case _:
                     wire.abort(f"{type(message).__name__} is no answer")
 
-        def place(message: say.FileRead | say.WriteFile) -> memoryview:
+        def place(message: messages.FileRead | messages.WriteFile) -> memoryview:
             one = asked.get(message.request)
             if one is None or len(one.target) != message.payload_bytes:
                 raise BadFrame("file data that nobody has asked for")

@@ -13,7 +13,7 @@ from agent.storage.csv.owner import NOT_OWNER, OwnerPhase, VolumeOwner, keys_of_
 from agent.storage.csv.owner_events import OwnerAction, OwnerEvent
 from agent.storage.errors import DiskError, PathLost, VolumeError
 from agent.storage.iscsi.io.lun import Lun
-from protocol import messages as say
+from protocol import messages
 from protocol.disks import FencedLife
 from protocol.messages import VolumeRequest
 from protocol.names import ClusterId, Incarnation, VolumeName
@@ -179,7 +179,7 @@ class Ownership:
 
     # ---- clients
 
-    def refuses(self, hello: say.Attach) -> str:
+    def refuses(self, hello: messages.Attach) -> str:
         """Why it is not let in; empty if it is."""
         owner = self.owner
         if (hello.cluster, hello.epoch) != (owner.cluster, owner.epoch):
@@ -200,26 +200,28 @@ class Ownership:
     ) -> Reply:
         service = self.service
         if service is None:
-            return say.Failed(request.request, NOT_OWNER, "It is not mounted here.", True), None
-        if isinstance(request, say.Redirect | say.GoDirect):
+            return messages.Failed(
+                request.request, NOT_OWNER, "It is not mounted here.", True
+            ), None
+        if isinstance(request, messages.Redirect | messages.GoDirect):
             return await self._agree(client, request), None
         return await service.serve(client, request, payload)
 
     async def _agree(
-        self, client: Incarnation, request: say.Redirect | say.GoDirect
-    ) -> say.Done | say.Failed:
+        self, client: Incarnation, request: messages.Redirect | messages.GoDirect
+    ) -> messages.Done | messages.Failed:
         token = next(self._tokens)
         asked = asyncio.get_running_loop().create_future()
         self._asked[token] = asked
         match request:
-            case say.Redirect(_, generation):
+            case messages.Redirect(_, generation):
                 self.feed(owner_events.RedirectWanted(client, generation, token))
-            case say.GoDirect():
+            case messages.GoDirect():
                 self.feed(owner_events.DirectWanted(client, token))
         reason = await asked
         if reason:
-            return say.Failed(request.request, NOT_OWNER, reason, True)
-        return say.Done(request.request)
+            return messages.Failed(request.request, NOT_OWNER, reason, True)
+        return messages.Done(request.request)
 
     async def left_behind(self) -> None:
         """Until nothing is under way of those who were dropped."""

@@ -7,7 +7,7 @@ from typing import Any
 
 from agent.storage.csv.io.framing import Wire, room_of
 from agent.storage.csv.io.ownership import Ownership
-from protocol import messages as say
+from protocol import messages
 from protocol.disks import DiskId
 from protocol.errors import PeerUnreachable, Refused
 from protocol.messages import VolumeMessage, VolumeRequest
@@ -35,7 +35,7 @@ class Connection:
         self._attaching: asyncio.Task[None] | None = None
 
     def _said(self, message: VolumeMessage, payload: memoryview | None) -> None:
-        if isinstance(message, say.Attach) and self._attaching is None:
+        if isinstance(message, messages.Attach) and self._attaching is None:
             self._attaching = self._server.task(self._attach(message))
         elif isinstance(message, VolumeRequest) and self._ownership is not None:
             job = self._server.task(self._serve(self._ownership, message, payload))
@@ -51,7 +51,7 @@ class Connection:
         if len(self._jobs) < REQUESTS_MAX:
             self.wire.resume_reading()
 
-    async def _attach(self, hello: say.Attach) -> None:
+    async def _attach(self, hello: messages.Attach) -> None:
         ownership = self._server.find(hello.disk)
         denied = (
             f"This node does not own disk {hello.disk}."
@@ -59,14 +59,14 @@ class Connection:
             else ownership.refuses(hello)
         )
         if ownership is None or denied:
-            self._say(say.Failed(0, "not-owner", denied, True))
+            self._say(messages.Failed(0, "not-owner", denied, True))
             self.wire.close()
             return
         self._client = hello.incarnation
         # What came over an earlier connection of this client may still write: it ends first.
         await ownership.admit(hello.incarnation, self)
         self._ownership = ownership
-        self._say(say.Attached(hello.disk, hello.epoch, ownership.owner.me))
+        self._say(messages.Attached(hello.disk, hello.epoch, ownership.owner.me))
 
     async def _serve(
         self, ownership: Ownership, request: VolumeRequest, payload: memoryview | None
@@ -89,7 +89,7 @@ class Connection:
             self.wire.abort("it did not say what it wants")
 
     def drop(self, reason: str) -> None:
-        self._say(say.Failed(0, "not-owner", reason, True))
+        self._say(messages.Failed(0, "not-owner", reason, True))
         self.wire.close()
 
     async def ended(self) -> None:
@@ -99,7 +99,7 @@ class Connection:
             await asyncio.wait(set(self._jobs))
 
 
-def _room_for(message: say.FileRead | say.WriteFile) -> memoryview:
+def _room_for(message: messages.FileRead | messages.WriteFile) -> memoryview:
     return room_of(message.payload_bytes)
 
 

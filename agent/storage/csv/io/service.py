@@ -11,7 +11,7 @@ from agent.storage.csvfs.extents import Extent
 from agent.storage.csvfs.filesystem import Opened
 from agent.storage.csvfs.removal import remove_folder
 from agent.storage.errors import BadRange, BatchFull, DiskError, MediumError, VolumeError
-from protocol import messages as say
+from protocol import messages
 from protocol.messages import VolumeAnswer, VolumeRequest
 from protocol.messages.volumes import ENTRIES_MAX, EXTENTS_MAX, PAYLOAD_BYTES_MAX
 from protocol.names import Epoch, Incarnation, VmName
@@ -39,16 +39,18 @@ class Service:
         """The answer, and the file data behind it. Redirect and GoDirect are not for here."""
         denied = self.owner.admits(client, request, self.has_lease())
         if denied is not None:
-            return say.Failed(request.request, denied.code, denied.reason, True), None
+            return messages.Failed(request.request, denied.code, denied.reason, True), None
         self.under_way += 1
         try:
             return await self._serve(client, request, payload)
         except VolumeError as error:
-            return say.Failed(request.request, type(error).__name__, error.sentence, True), None
+            return messages.Failed(
+                request.request, type(error).__name__, error.sentence, True
+            ), None
         except DiskError as error:
             if isinstance(error, MediumError):
-                return say.Failed(request.request, "MediumError", error.sentence, False), None
-            return say.Failed(request.request, NOT_OWNER, error.sentence, False), None
+                return messages.Failed(request.request, "MediumError", error.sentence, False), None
+            return messages.Failed(request.request, NOT_OWNER, error.sentence, False), None
         finally:
             self.under_way -= 1
             if not self.under_way:
@@ -59,18 +61,18 @@ class Service:
     ) -> Reply:
         number = request.request
         match request:
-            case say.ReadFile(_, grant, offset, length):
+            case messages.ReadFile(_, grant, offset, length):
                 if not 0 < length <= PAYLOAD_BYTES_MAX:
                     raise BadRange(f"a read has 1 to {PAYLOAD_BYTES_MAX} bytes, not {length}")
                 target = room_of(length)
                 await self.mount.read(grant, offset, target)
-                return say.FileRead(number, length), target
-            case say.WriteFile(_, grant, offset, durable):
+                return messages.FileRead(number, length), target
+            case messages.WriteFile(_, grant, offset, durable):
                 assert payload is not None, "a write carries its bytes"
                 await self._write(grant, offset, payload, durable)
-            case say.FlushVolume():
+            case messages.FlushVolume():
                 await self.mount.flush()
-            case say.OpenFile(_, path, writable, vm, epoch):
+            case messages.OpenFile(_, path, writable, vm, epoch):
                 opened = await self.mount.change(
                     lambda fs: fs.open(
                         path, client, writable=writable, vm=vm or None, epoch=int(epoch)
@@ -81,15 +83,15 @@ class Service:
                     if file == int(opened.file):
                         await ended.wait()
                 return _opened(number, opened, 0), None
-            case say.LookAtFile(_, grant, first):
+            case messages.LookAtFile(_, grant, first):
                 return _opened(number, await self.mount.look(grant), first), None
-            case say.ConvertExtents(_, grant, offset, length):
+            case messages.ConvertExtents(_, grant, offset, length):
                 return _opened(number, await self.mount.convert(grant, offset, length), 0), None
-            case say.CloseFile(_, grant):
+            case messages.CloseFile(_, grant):
                 await self.mount.change(lambda fs: fs.close(grant))
             case _:
                 return await self._name(request)
-        return say.Done(number), None
+        return messages.Done(number), None
 
     async def _write(self, grant: int, offset: int, payload: memoryview, durable: bool) -> None:
         file = int(self.mount.filesystem.look(grant).file)
@@ -127,44 +129,44 @@ class Service:
         """What is about names and sizes."""
         change = self.mount.change
         match request:
-            case say.CreateFile(_, path, is_folder, size_bytes):
+            case messages.CreateFile(_, path, is_folder, size_bytes):
                 if is_folder:
                     await change(lambda fs: fs.make_folder(path))
                 else:
                     await change(lambda fs: fs.create(path, size_bytes))
-            case say.DeleteFile(_, path):
+            case messages.DeleteFile(_, path):
                 await change(lambda fs: fs.delete(path))
-            case say.RenameFile(_, path, to, replaces):
+            case messages.RenameFile(_, path, to, replaces):
                 await change(lambda fs: fs.rename(path, to, replace=replaces))
-            case say.GrowFile(_, path, size_bytes):
+            case messages.GrowFile(_, path, size_bytes):
                 await change(lambda fs: fs.grow(path, size_bytes))
-            case say.ListFolder(number, path, after):
+            case messages.ListFolder(number, path, after):
                 entries = await change(lambda fs: fs.list(path))
                 left = sorted(
                     (entry for entry in entries if entry.name > after), key=lambda e: e.name
                 )
                 listed = tuple(
-                    say.FolderEntry(entry.name, entry.is_folder, entry.size_bytes)
+                    messages.FolderEntry(entry.name, entry.is_folder, entry.size_bytes)
                     for entry in left[:ENTRIES_MAX]
                 )
-                return say.FolderListed(number, listed, len(left) <= ENTRIES_MAX), None
+                return messages.FolderListed(number, listed, len(left) <= ENTRIES_MAX), None
             case _:
                 raise AssertionError(f"nobody serves {type(request).__name__}")
-        return say.Done(request.request), None
+        return messages.Done(request.request), None
 
 
-def _opened(number: int, opened: Opened, first: int) -> say.FileOpened:
+def _opened(number: int, opened: Opened, first: int) -> messages.FileOpened:
     shown = opened.extents[first : first + EXTENTS_MAX] if first >= 0 else ()
-    return say.FileOpened(
+    return messages.FileOpened(
         number,
         int(opened.grant),
         int(opened.file),
         opened.size_bytes,
         first,
         len(opened.extents),
-        tuple(say.FileExtent(extent.start, extent.blocks, extent.written) for extent in shown),
+        tuple(messages.FileExtent(extent.start, extent.blocks, extent.written) for extent in shown),
     )
 
 
-def extents_of(opened: say.FileOpened) -> tuple[Extent, ...]:
+def extents_of(opened: messages.FileOpened) -> tuple[Extent, ...]:
     return tuple(Extent(extent.start, extent.blocks, extent.written) for extent in opened.extents)

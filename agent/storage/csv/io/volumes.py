@@ -15,7 +15,7 @@ from typing import Any
 from agent.storage.csv.io.client import VolumeUse
 from agent.storage.csv.vhd import FOOTER_BYTES, footer, parse
 from agent.storage.errors import BadRange, FileExists, NoSuchFile, WrongKind
-from protocol import messages as say
+from protocol import messages
 from protocol.errors import NotReady
 from protocol.messages.volumes import PAYLOAD_BYTES_MAX
 from protocol.names import Epoch, VmName, VolumeName
@@ -159,7 +159,9 @@ class Volumes:
         """A folder where no size is given. That it is there already is no error."""
         with contextlib.suppress(FileExists):
             await use.ask(
-                lambda number: say.CreateFile(number, path, size_bytes is None, size_bytes or 0)
+                lambda number: messages.CreateFile(
+                    number, path, size_bytes is None, size_bytes or 0
+                )
             )
 
     # ---- small files
@@ -198,16 +200,16 @@ class Volumes:
                 await use.write(handle, 0, [padded], durable=True)
             finally:
                 use.close(handle)
-        await use.ask(lambda number: say.RenameFile(number, fresh, path, True))
+        await use.ask(lambda number: messages.RenameFile(number, fresh, path, True))
 
     # ---- names
 
-    async def entries(self, volume: VolumeName, path: str) -> tuple[say.FolderEntry, ...]:
-        use, found, after = self._use(volume), list[say.FolderEntry](), ""
+    async def entries(self, volume: VolumeName, path: str) -> tuple[messages.FolderEntry, ...]:
+        use, found, after = self._use(volume), list[messages.FolderEntry](), ""
         path = rooted(path)
         while True:
             answer = await use.ask(partial(_listing, path, after))
-            assert isinstance(answer, say.FolderListed), "a listing is answered by one"
+            assert isinstance(answer, messages.FolderListed), "a listing is answered by one"
             found += answer.entries
             if answer.is_whole or not answer.entries:
                 return tuple(found)
@@ -230,16 +232,18 @@ class Volumes:
 
     async def _gone(self, use: VolumeUse, path: str) -> None:
         with contextlib.suppress(NoSuchFile):
-            await use.ask(lambda number: say.DeleteFile(number, path))
+            await use.ask(lambda number: messages.DeleteFile(number, path))
 
     async def grow(self, volume: VolumeName, path: str, size_bytes: int) -> None:
-        await self._use(volume).ask(lambda number: say.GrowFile(number, rooted(path), size_bytes))
+        await self._use(volume).ask(
+            lambda number: messages.GrowFile(number, rooted(path), size_bytes)
+        )
 
     async def rename(self, volume: VolumeName, path: str, to: str) -> None:
         await self._use(volume).ask(
-            lambda number: say.RenameFile(number, rooted(path), rooted(to), False)
+            lambda number: messages.RenameFile(number, rooted(path), rooted(to), False)
         )
 
 
-def _listing(path: str, after: str, number: int) -> say.ListFolder:
-    return say.ListFolder(number, path, after)
+def _listing(path: str, after: str, number: int) -> messages.ListFolder:
+    return messages.ListFolder(number, path, after)

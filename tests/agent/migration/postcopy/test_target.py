@@ -2,7 +2,7 @@ from dataclasses import replace
 
 import pytest
 
-from agent import actions as deeds
+import agent.actions
 from agent.actions import (
     Announce,
     CloseAttempt,
@@ -77,7 +77,7 @@ def test_a_post_copy_that_meets_no_trouble() -> None:
     assert actions == (SayToPeer(A, MissingTaken(A, 4)),)
     assert state == Received(Missing(4))
     state, actions = step(state, PeerSaid(A, OpenStorage(A, E)), ORDER, here(), 1.0)
-    assert actions == (deeds.OpenStorage(A, VM, Epoch(E + 1)),)
+    assert actions == (agent.actions.OpenStorage(A, VM, Epoch(E + 1)),)
     state, actions = step(state, StorageDone(A), ORDER, here(), 1.0)
     assert actions == (SayToPeer(A, StorageOpened(A)),)
     state, actions = step(state, LateLanded(A, 6), ORDER, here(), 1.0)
@@ -151,7 +151,7 @@ def test_the_digest_is_taken_when_the_late_pages_are_there(is_late_first: bool) 
     state, actions = step(Received(NAMED), first, ORDER, here(), 1.0)
     assert actions == ()
     state, actions = step(state, second, ORDER, here(), 1.0)
-    assert actions == (deeds.DigestMemory(A, ORDER.verify),)
+    assert actions == (agent.actions.DigestMemory(A, ORDER.verify),)
     state, actions = step(state, MemoryDigested(A, b"d", 0.5), ORDER, here(), 1.5)
 
     assert actions == (SayToPeer(A, StateReceived(A, b"d", 0.5)),)

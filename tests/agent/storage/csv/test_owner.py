@@ -13,7 +13,7 @@ from agent.storage.csv.owner import (
     keys_of_lives,
 )
 from agent.storage.csv.owner_events import OwnerAction, OwnerEvent
-from protocol import messages as say
+from protocol import messages
 from protocol.disks import GENERATION_LAST, FencedLife, RegistrationKey, registration_key
 from protocol.messages import VolumeRequest
 from protocol.names import ClusterId, Epoch, Incarnation, VolumeName
@@ -22,8 +22,8 @@ CLUSTER = ClusterId("c1")
 ME, B, C = (Incarnation(f"{name}-1") for name in "abc")
 KEY, KEY_B, KEY_C = (registration_key(CLUSTER, life, 1) for life in (ME, B, C))
 VOLUME = VolumeName("Volume1")
-WRITE = say.WriteFile(1, 7, 0, True, 512)
-OPEN = say.OpenFile(2, "/x", False, "", Epoch(0))  # type: ignore[arg-type]
+WRITE = messages.WriteFile(1, 7, 0, True, 512)
+OPEN = messages.OpenFile(2, "/x", False, "", Epoch(0))  # type: ignore[arg-type]
 
 
 def fresh(volume: str = VOLUME) -> VolumeOwner:

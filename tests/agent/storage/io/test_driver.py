@@ -8,7 +8,7 @@ import pytest
 
 from agent.storage.csv.io.service import Service
 from agent.storage.errors import Conflict, StaleEpoch
-from protocol import messages as say
+from protocol import messages
 from protocol.disks import DiskContent, DiskRole, VolumeAccess, VolumeMode
 from protocol.names import Epoch
 from tests.agent.storage.memory_san import DISK
@@ -171,8 +171,8 @@ async def test_who_was_fenced_writes_nothing_more_and_says_that_the_disk_is_lost
     with pytest.raises(Conflict):
         await disk.write(0, [pattern(2)], fua=True)
 
-    lost = await b.heard(say.DiskLost)
-    assert isinstance(lost, say.DiskLost)
+    lost = await b.heard(messages.DiskLost)
+    assert isinstance(lost, messages.DiskLost)
     assert lost.key == key
     assert b.report.disks[0].is_lost
     assert all(who != key for who, _, _ in ground.there.accepted[accepted:])
@@ -253,8 +253,8 @@ async def test_an_owner_that_loses_its_path_gives_the_volume_up_at_once(ground: 
     await disk.write(0, [pattern(1)], fua=True)
 
     a.lun.cut()
-    given = await a.heard(say.DiskReleased, 1)
-    assert isinstance(given, say.DiskReleased)
+    given = await a.heard(messages.DiskReleased, 1)
+    assert isinstance(given, messages.DiskReleased)
     assert not given.is_clean
     assert given.generation == 1
     writing = asyncio.create_task(disk.write(4096, [pattern(2)], fua=True))
@@ -281,7 +281,7 @@ async def test_another_network_carries_the_volume_when_one_fails(ground: Ground)
     assert not [
         volume
         for said in b.said
-        if isinstance(said, say.DiskReport)
+        if isinstance(said, messages.DiskReport)
         for volume in said.volumes
         if volume.access is VolumeAccess.QUEUED and "not reached:" in volume.reason
     ]
@@ -352,18 +352,20 @@ async def test_a_mount_that_is_cut_short_leaves_nothing_that_could_write_later(
 ) -> None:
     """Else it would go on under its old epoch when the path is back and another node owns."""
     a, b = ground.nodes["a"], ground.nodes["b"]
-    a.tell(say.ReleaseDisk(CLUSTER, TERM, a.me, DISK, Epoch(1)))
-    await a.heard(say.DiskReleased, 1)
+    a.tell(messages.ReleaseDisk(CLUSTER, TERM, a.me, DISK, Epoch(1)))
+    await a.heard(messages.DiskReleased, 1)
     slow = b.lun.stalled = asyncio.Event()
     b.tell(
-        say.OwnDisk(CLUSTER, TERM, b.me, DISK, Epoch(2), DiskRole.CSV, VOLUME, VolumeMode.DIRECT)
+        messages.OwnDisk(
+            CLUSTER, TERM, b.me, DISK, Epoch(2), DiskRole.CSV, VOLUME, VolumeMode.DIRECT
+        )
     )
     for _ in range(50):
         await asyncio.sleep(0)
 
     b.lun.cut()
-    given = await b.heard(say.DiskReleased, 2)
-    assert isinstance(given, say.DiskReleased)
+    given = await b.heard(messages.DiskReleased, 2)
+    assert isinstance(given, messages.DiskReleased)
     assert not given.is_clean
     accepted = len(ground.there.accepted)
     b.lun.stalled = None
@@ -386,7 +388,7 @@ async def test_an_owner_whose_key_was_taken_says_that_the_disk_is_lost(ground: G
     with pytest.raises(Conflict):
         await disk.write(0, [pattern(2)], fua=True)
 
-    await a.heard(say.DiskLost)
+    await a.heard(messages.DiskLost)
     assert a.report.disks[0].is_lost
 
 
@@ -401,6 +403,6 @@ async def test_who_takes_a_disk_tells_first_what_another_node_made_of_it(tmp_pat
 
         await ground.move(b)
 
-        owned = [type(said) for said in b.said].index(say.DiskOwned)
-        *_, before = (said for said in b.said[:owned] if isinstance(said, say.DiskReport))
+        owned = [type(said) for said in b.said].index(messages.DiskOwned)
+        *_, before = (said for said in b.said[:owned] if isinstance(said, messages.DiskReport))
         assert before.disks[0].content is DiskContent.OURS

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from agent.storage.errors import StaleEpoch
-from protocol import messages as say
+from protocol import messages
 from protocol.disks import DiskRole, VolumeAccess
 from protocol.names import Epoch
 from tests.agent.storage.volume_ground import CLUSTER, CSV, OTHER, TERM, VM, VOLUME, Ground, Node
@@ -21,9 +21,9 @@ class Private(Ground):
     """Only the owner is told where the volume is served; the others that it is nowhere."""
 
     async def _own(self, owner: Node) -> None:
-        owner.said = [said for said in owner.said if not isinstance(said, say.DiskOwned)]
+        owner.said = [said for said in owner.said if not isinstance(said, messages.DiskOwned)]
         owner.tell(
-            say.OwnDisk(
+            messages.OwnDisk(
                 CLUSTER,
                 TERM,
                 owner.me,
@@ -34,8 +34,8 @@ class Private(Ground):
                 self.mode,
             )
         )
-        done = await owner.heard(say.DiskOwned, self.epoch)
-        assert isinstance(done, say.DiskOwned)
+        done = await owner.heard(messages.DiskOwned, self.epoch)
+        assert isinstance(done, messages.DiskOwned)
         assert not done.reason, done.reason
         self.owner = owner
         self.place()
@@ -44,7 +44,7 @@ class Private(Ground):
         for node in self.nodes.values():
             owner = node.member if node is self.owner else None
             node.tell(
-                say.VolumeAt(
+                messages.VolumeAt(
                     CLUSTER,
                     TERM,
                     node.me,

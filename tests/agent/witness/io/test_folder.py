@@ -10,8 +10,7 @@ import pytest
 
 from agent.actions import ReadWitness, WriteWitness
 from agent.events import WitnessEvent, WitnessFailed, WitnessRead, WitnessWritten
-from agent.witness.io import folder as module
-from agent.witness.io.folder import KEPT, WitnessDoor, WitnessFolder
+from agent.witness.io.folder import ANSWER_MAX_S, KEPT, WitnessDoor, WitnessFolder
 from agent.witness.record import WitnessPort, WitnessRecord
 from protocol.errors import NotReady, PeerUnreachable
 from protocol.names import Witness, WitnessKind
@@ -260,7 +259,7 @@ async def test_a_share_that_hangs_fails_in_time_and_its_late_answer_is_nobodys(
     failed = await way.next()
     assert isinstance(failed, WitnessFailed)
     assert failed.begun_at == 1.0
-    assert f"did not answer for {module.ANSWER_MAX_S:g} s" in failed.reason
+    assert f"did not answer for {ANSWER_MAX_S:g} s" in failed.reason
     way.read(2.0)
     again = await way.next()
     assert isinstance(again, WitnessFailed)

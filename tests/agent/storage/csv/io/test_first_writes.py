@@ -15,7 +15,7 @@ from agent.storage.csv.owner import VolumeOwner
 from agent.storage.csvfs.extents import BLOCK_BYTES, runs
 from agent.storage.csvfs.layout import HEAD_BLOCKS
 from agent.storage.csvfs.mkfs import format_volume
-from protocol import messages as say
+from protocol import messages
 from protocol.disks import RegistrationKey
 from protocol.names import ClusterId, Epoch, Incarnation, VmName, VolumeName
 from tests.agent.storage.memory_san import MemoryDisk, MemoryLun
@@ -79,9 +79,9 @@ async def opened(service: Service, mibs: int = 4) -> int:
     return int(grant.grant)
 
 
-async def asked(service: Service, request: say.VolumeRequest) -> say.FileOpened:
+async def asked(service: Service, request: messages.VolumeRequest) -> messages.FileOpened:
     answer, _ = await service._serve(CLIENT, request, None)
-    assert isinstance(answer, say.FileOpened)
+    assert isinstance(answer, messages.FileOpened)
     return answer
 
 
@@ -132,11 +132,13 @@ async def test_an_answer_names_no_blocks_as_written_that_are_still_to_become_zer
 ) -> None:
     grant = await opened(service)
     gate, later = lun.hold(2)
-    first = asyncio.create_task(asked(service, say.ConvertExtents(1, grant, 0, BLOCK_BYTES)))
+    first = asyncio.create_task(asked(service, messages.ConvertExtents(1, grant, 0, BLOCK_BYTES)))
     await turns()
-    second = asyncio.create_task(asked(service, say.ConvertExtents(2, grant, MIB, BLOCK_BYTES)))
+    second = asyncio.create_task(
+        asked(service, messages.ConvertExtents(2, grant, MIB, BLOCK_BYTES))
+    )
     await turns()
-    looking = asyncio.create_task(asked(service, say.LookAtFile(3, grant, 0)))
+    looking = asyncio.create_task(asked(service, messages.LookAtFile(3, grant, 0)))
     gate.set()
     one = runs(extents_of(await first), 0, 2 * MIB)
     await turns()

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from agent.storage.csv.io.framing import Wire
-from protocol import messages as say
+from protocol import messages
 from protocol.codec import encode_frame
 from protocol.messages import Message
 from protocol.messages.volumes import PAYLOAD_BYTES_MAX
@@ -26,7 +26,7 @@ class Ends:
     def _said(self, message: object, payload: memoryview | None) -> None:
         self.heard.append((message, None if payload is None else bytes(payload)))
 
-    def _place(self, message: say.FileRead | say.WriteFile) -> memoryview:
+    def _place(self, message: messages.FileRead | messages.WriteFile) -> memoryview:
         return memoryview(bytearray(message.payload_bytes))
 
     def get_extra_info(self, name: str) -> None: ...
@@ -58,16 +58,16 @@ DATA = bytes(range(256)) * 1200
 @pytest.mark.parametrize("slice_bytes", [1, 7, 4096, 65536, 1 << 20])
 def test_what_was_sent_arrives_however_it_was_sliced(slice_bytes: int) -> None:
     ends = Ends()
-    many = tuple(say.FileExtent(n, 1, True) for n in range(2048))
-    opened = say.FileOpened(9, 1, 1, 1 << 30, 0, 2048, many)
+    many = tuple(messages.FileExtent(n, 1, True) for n in range(2048))
+    opened = messages.FileOpened(9, 1, 1, 1 << 30, 0, 2048, many)
     sent = stream(
-        say.Done(1),
-        say.WriteFile(2, 7, 512, True, len(DATA)),
+        messages.Done(1),
+        messages.WriteFile(2, 7, 512, True, len(DATA)),
         DATA,
-        say.FileRead(3, 512),
+        messages.FileRead(3, 512),
         DATA[:512],
         opened,
-        say.FlushVolume(4),
+        messages.FlushVolume(4),
     )
 
     ends.feed(sent, slice_bytes)
@@ -80,12 +80,12 @@ def test_what_was_sent_arrives_however_it_was_sliced(slice_bytes: int) -> None:
 @pytest.mark.parametrize(
     "sent",
     [
-        stream(say.WriteFile(1, 7, 0, True, PAYLOAD_BYTES_MAX + 1)),
-        stream(say.WriteFile(1, 7, 0, True, 0)),
-        stream(say.FileRead(1, -1)),
+        stream(messages.WriteFile(1, 7, 0, True, PAYLOAD_BYTES_MAX + 1)),
+        stream(messages.WriteFile(1, 7, 0, True, 0)),
+        stream(messages.FileRead(1, -1)),
         struct.pack(">I", 1 << 30),
         struct.pack(">I", 8) + b"\x01garbage",
-        stream(say.TurnedAway("not for a volume")),
+        stream(messages.TurnedAway("not for a volume")),
     ],
     ids=["too much data", "no data", "less than none", "huge frame", "garbage", "another message"],
 )
@@ -118,10 +118,10 @@ async def test_two_wires_carry_what_is_written_to_them() -> None:
     wire = Wire(lambda *_: None, lambda _: memoryview(b""), lambda _: None)
     await loop.create_connection(lambda: wire, host, port)
     big = bytes(range(256)) * 4096
-    wire.write(say.WriteFile(1, 7, 0, False, len(big)), [memoryview(big)[:100], big[100:]])
+    wire.write(messages.WriteFile(1, 7, 0, False, len(big)), [memoryview(big)[:100], big[100:]])
     await wire.room()
 
-    assert await got.get() == (say.WriteFile(1, 7, 0, False, len(big)), big)
+    assert await got.get() == (messages.WriteFile(1, 7, 0, False, len(big)), big)
     wire.close()
     assert await got.get() == "it closed the connection"
     server.close()

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from agent.storage.csv.io.volumes import VhdFile
-from protocol import messages as say
+from protocol import messages
 from protocol.disks import VolumeAccess, VolumeMode
 from protocol.names import Epoch, VmName
 from tests.agent.storage.volume_ground import VOLUME, Ground, Node
@@ -93,8 +93,8 @@ class Play:
         owner = self.ground.owner
         assert owner is not None
         owner.lun.cut()
-        given = await owner.heard(say.DiskReleased, self.ground.epoch)
-        assert isinstance(given, say.DiskReleased)
+        given = await owner.heard(messages.DiskReleased, self.ground.epoch)
+        assert isinstance(given, messages.DiskReleased)
         await self.ground.fence(owner, by=heir, generation=given.generation)
         await self.ground.take_over(heir)
 

@@ -7,7 +7,7 @@ import pytest
 
 from agent.storage.csv.io.service import Service
 from agent.storage.errors import VolumeError
-from protocol import messages as say
+from protocol import messages
 from protocol.disks import VolumeAccess
 from protocol.names import Epoch
 from tests.agent.storage.memory_san import DISK
@@ -64,20 +64,20 @@ async def test_a_check_of_a_volume_finds_nothing_wrong(ground: Ground) -> None:
     a = ground.nodes["a"]
     await a.volumes.make_vhd(VOLUME, PATH, MIB)
 
-    a.tell(say.CheckVolume(CLUSTER, TERM, a.me, DISK, Epoch(ground.epoch), 7))
-    checked = await a.heard(say.VolumeChecked, ground.epoch)
+    a.tell(messages.CheckVolume(CLUSTER, TERM, a.me, DISK, Epoch(ground.epoch), 7))
+    checked = await a.heard(messages.VolumeChecked, ground.epoch)
 
-    assert isinstance(checked, say.VolumeChecked)
+    assert isinstance(checked, messages.VolumeChecked)
     assert (checked.check, checked.files, checked.findings, checked.reason) == (7, 1, (), "")
 
 
 async def removed(ground: Ground, node: Node, vm_epoch: int) -> str:
     """The reason why not; empty if it was."""
-    node.said = [said for said in node.said if not isinstance(said, say.FilesRemoved)]
+    node.said = [said for said in node.said if not isinstance(said, messages.FilesRemoved)]
     head = CLUSTER, TERM, node.me
-    node.tell(say.RemoveFiles(*head, DISK, Epoch(ground.epoch), VM, Epoch(vm_epoch)))
-    done = await node.heard(say.FilesRemoved, ground.epoch)
-    assert isinstance(done, say.FilesRemoved)
+    node.tell(messages.RemoveFiles(*head, DISK, Epoch(ground.epoch), VM, Epoch(vm_epoch)))
+    done = await node.heard(messages.FilesRemoved, ground.epoch)
+    assert isinstance(done, messages.FilesRemoved)
     assert (done.vm, done.vm_epoch) == (VM, vm_epoch)
     return done.reason
 
