@@ -6,11 +6,11 @@ import typer
 
 from cli.confirmation import OATH, swear
 from cli.errors import DONE, BadWords
-from cli.render import quorum as ballot
+from cli.render import quorum
 from cli.session import ApiUrl, Call, Data, Json, Lab, Session, desk_of, examples
 from protocol.names import QuorumMode
 
-quorum = typer.Typer(no_args_is_help=True, help="Show, change and force quorum.")
+group = typer.Typer(no_args_is_help=True, help="Show, change and force quorum.")
 
 KINDS = {
     QuorumMode.NODE_AND_DISK: "Disk",
@@ -37,11 +37,11 @@ def wanted(mode: QuorumMode, witness: str | None, name: str | None) -> Data:
 
 
 def tell(session: Session, data: Data) -> int:
-    session.show(data, lambda: ballot.quorum(data))
+    session.show(data, lambda: quorum.quorum(data))
     return DONE
 
 
-@quorum.command(epilog=examples("hvlab quorum show", "hvlab quorum show --json"))
+@group.command(epilog=examples("hvlab quorum show", "hvlab quorum show --json"))
 def show(ctx: typer.Context, as_json: Json = False, lab: Lab = None, api: ApiUrl = None) -> None:
     """Show every voter, the sum, and how many votes may be lost yet."""
 
@@ -51,7 +51,7 @@ def show(ctx: typer.Context, as_json: Json = False, lab: Lab = None, api: ApiUrl
     desk_of(ctx).run(Call(as_json, lab, api), command)
 
 
-@quorum.command(
+@group.command(
     "set",
     epilog=examples(
         "hvlab quorum set NodeMajority",
@@ -88,7 +88,7 @@ def set_mode(
     desk_of(ctx).run(Call(as_json, lab, api), command)
 
 
-@quorum.command(
+@group.command(
     epilog=examples(
         "hvlab quorum force node1", f'hvlab quorum force node1 node2 --oath "{OATH}" --json'
     )
@@ -122,4 +122,4 @@ def force(
 
 
 def add_to(app: typer.Typer) -> None:
-    app.add_typer(quorum, name="quorum")
+    app.add_typer(group, name="quorum")

@@ -66,21 +66,20 @@ def sim(
 
 def _seeds(
     seed: int | None,
-    seeds: int | None,
+    count: int | None,
     kind: str,
     record: Path | None,
     console: rich.console.Console,
 ) -> bool:
     """One seed with all that can be told of it, or many."""
     from lab.recording.simulated import recorded
-    from lab.simulation.runners import rare_seeds, storage_seeds
-    from lab.simulation.runners import seeds as plain
+    from lab.simulation.runners import rare_seeds, seeds, storage_seeds
 
-    played = {"storage": storage_seeds, "rare": rare_seeds}.get(kind, plain)
-    if seed is not None and seeds is None:
+    played = {"storage": storage_seeds, "rare": rare_seeds}.get(kind, seeds)
+    if seed is not None and count is None:
         with recorded(record) as watched:
             return bool(played.replay(seed, console, watched))
-    first, many = seed or 0, seeds or SEEDS
+    first, many = seed or 0, count or SEEDS
     return bool(played.simulate(range(first, first + many), console=console))
 
 

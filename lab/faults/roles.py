@@ -6,7 +6,7 @@ from collections import Counter
 from cli.io.client import Client
 from lab.deploy.leaders import led_by
 from lab.errors import LabError
-from lab.faults.people import open_attempt
+from lab.faults.api_clients import open_attempt
 from lab.home import LabRecord
 from lab.topology.marked_yaml import did_you_mean
 

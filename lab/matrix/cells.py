@@ -5,8 +5,8 @@ What cannot meet is listed with its reason.
 
 from dataclasses import dataclass
 
-from lab.matrix.hurts import HURTS
 from lab.matrix.moments import MACHINES, STEPS, Moment
+from lab.matrix.rows import HURTS
 
 AT_STATES = (
     "source: kill agent, 9 s",

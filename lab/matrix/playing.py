@@ -7,11 +7,11 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
 
 from coordinator.requests import CreateVm, MigrateVm
-from lab.checker.finding import Verdict as Judged
+from lab.checker import finding
 from lab.checker.judge import judged
 from lab.checker.record import Line, Record
 from lab.matrix.cells import Cell
-from lab.matrix.hurts import HURTS, Aim, Hurt, Needs
+from lab.matrix.rows import HURTS, Aim, Hurt, Needs
 from lab.recording.simulated import SimRecorder
 from lab.simulation.cluster import Setting, SimCluster
 from lab.simulation.faults.catalog import Fault
@@ -204,7 +204,7 @@ class _Play:
             return ""
         numbered = (replace(line, number=at) for at, line in enumerate(self.lines, start=1))
         found = judged(Record(numbered)).findings
-        broken = [one for one in found if one.verdict is Judged.BROKEN]
+        broken = [one for one in found if one.verdict is finding.Verdict.BROKEN]
         return "; ".join(f"{one.invariant.id}: {one.contradictions[0].text}" for one in broken)
 
     def _doubt(self) -> str:

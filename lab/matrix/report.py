@@ -6,9 +6,9 @@ from typing import Any
 
 from lab.bench.report import Machine, Section, Table, page
 from lab.matrix.cells import AT_STATES, EMPTY, Cell
-from lab.matrix.hurts import ACTORS, HURTS
 from lab.matrix.moments import MACHINES, STEPS
 from lab.matrix.playing import Played, Verdict
+from lab.matrix.rows import ACTORS, HURTS
 from protocol.names import Step
 
 TITLE = "hvlab sim --matrix: every moment of a migration, and what can befall it"

@@ -22,10 +22,10 @@ from lab.scenarios.live.triggers import Missed
 from lab.scenarios.played import Played
 from lab.scenarios.script import Line, Mistake, Script, parse
 from lab.scenarios.script_checks import mistake
+from lab.scenarios.simulated.runner import WELL, Story
 from lab.scenarios.standing import Standing
 from lab.simulation.cluster import Watched, unwatched
 from lab.simulation.invariants.votes import Violation
-from lab.simulation.runners.scenario import WELL, Story
 
 SIMULATED = "simulated"
 TRIES = 3

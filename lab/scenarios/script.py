@@ -1,7 +1,7 @@
 """Scripts of scenarios: docs/reference/scenarios.md has the language.
 
-`lab.simulation.runners.scenario` plays a script in simulated time, `lab.scenarios.live.runner` on
-real processes.
+`lab.scenarios.simulated.runner` plays a script in simulated time, `lab.scenarios.live.runner` on real
+processes.
 """
 
 import re

@@ -9,7 +9,7 @@ more if the wave's crest has passed it.
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from agent.vm import holds as rules
+from agent.vm.holds import may_run
 from lab.simulation.world import Clock, World
 from protocol.names import PAGE_BYTES, AttemptId, Epoch, Hold, Incarnation, VmName, VmSpec
 
@@ -133,9 +133,7 @@ class SimWorker:
 
     def may_run(self) -> bool:
         return (
-            self.alive
-            and not self.frozen
-            and rules.may_run(self.holds, self.lease.end_s, self.clock.now)
+            self.alive and not self.frozen and may_run(self.holds, self.lease.end_s, self.clock.now)
         )
 
     def is_running(self) -> bool:
@@ -146,7 +144,7 @@ class SimWorker:
         """Whether nothing but its own sleep keeps it from making a step: it has no hold, and its
         lease lasts on its own clock.
         """
-        return self.alive and rules.may_run(self.holds, self.lease.end_s, self.clock.now)
+        return self.alive and may_run(self.holds, self.lease.end_s, self.clock.now)
 
     def advance(self) -> None:
         """Do what the guest has done since the last look; a lease that has ended meanwhile stopped

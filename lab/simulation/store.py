@@ -15,7 +15,7 @@ from functools import lru_cache, partial
 from random import Random
 from typing import TypeVar
 
-from coordinator.store import interface as store
+from coordinator.store import interface
 from coordinator.store.interface import TERM_KEY, Applied, Indefinite, Result, Row, Txn
 from protocol.errors import StoreError
 
@@ -23,7 +23,7 @@ T = TypeVar("T")
 
 Writes = tuple[tuple[str, bytes | None], ...]
 
-value_of = lru_cache(4096)(store.unpack)
+value_of = lru_cache(4096)(interface.unpack)
 """What a row's bytes say. Rows are read far more often than they are written, and readers change
 nothing.
 """
@@ -42,21 +42,21 @@ class MemoryStore:
 
     @property
     def term(self) -> int:
-        return store.term_of(self.get(TERM_KEY))
+        return interface.term_of(self.get(TERM_KEY))
 
     def apply(self, txn: Txn) -> Result:
-        return self.apply_encoded(txn, store.encoded(txn))
+        return self.apply_encoded(txn, interface.encoded(txn))
 
     def apply_encoded(self, txn: Txn, writes: Writes) -> Result:
         """As `apply`, for values that were encoded when the transaction was sent."""
         compared = [self.get(compare.key) for compare in txn.compares]
-        if refused := store.refusal(txn, self.term, compared):
+        if refused := interface.refusal(txn, self.term, compared):
             return refused
         return Applied(self._write(writes))
 
     def take_term(self, at_least: int, leader: str) -> int:
-        term = store.next_term(self.term, at_least)
-        self._write(((TERM_KEY, store.pack({"term": term, "leader": leader})),))
+        term = interface.next_term(self.term, at_least)
+        self._write(((TERM_KEY, interface.pack({"term": term, "leader": leader})),))
         return term
 
     def get(self, key: str) -> Row:
@@ -67,7 +67,7 @@ class MemoryStore:
         first = bisect.bisect_left(self._keys, prefix)
         if after_key >= prefix:
             first = bisect.bisect_right(self._keys, after_key)
-        last = bisect.bisect_left(self._keys, store.prefix_end(prefix))
+        last = bisect.bisect_left(self._keys, interface.prefix_end(prefix))
         rows = (self.get(key) for key in self._keys[first:last])
         return tuple(row for row in rows if row.revision)[:limit]
 
@@ -184,7 +184,7 @@ class SimStore:
         self._outages = 0
 
     def submit(self, txn: Txn, deliver: Callable[[Result], None]) -> None:
-        deed = partial(self.truth.apply_encoded, txn, store.encoded(txn))
+        deed = partial(self.truth.apply_encoded, txn, interface.encoded(txn))
         self._send(deed, deliver, self.decree(txn))
 
     def take_term(

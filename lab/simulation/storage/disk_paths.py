@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any
 
-from agent.storage import events as words
+from agent.storage import events
 from protocol.disks import (
     KEY_BYTES,
     NO_KEY,
@@ -90,7 +90,7 @@ class DiskPath:
         key, self.key = self.key, NO_KEY
         self._open_session()
         self.disks.changed(self)
-        self.disks.say(words.KeyGivenUp(self.disk, key))
+        self.disks.say(events.KeyGivenUp(self.disk, key))
 
     def admit(self, registrations: int) -> None:
         self.admitted = registrations
@@ -138,7 +138,7 @@ class DiskPath:
     def conflict(self, reason: str) -> None:
         if not self.is_lost and self.key != NO_KEY:
             self.is_lost = True
-            self.disks.say(words.DiskConflicted(self.disk, self.key, reason))
+            self.disks.say(events.DiskConflicted(self.disk, self.key, reason))
             self.disks.changed(self)
 
     # ---- commands

@@ -7,7 +7,7 @@ does against a real one.
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from agent.storage import events as words
+from agent.storage import events
 from lab.simulation.net import End
 from lab.simulation.storage.disk_paths import DiskPath
 from lab.simulation.storage.san import SimSan
@@ -49,20 +49,20 @@ class SimDisks:
 
     def perform(self) -> dict[type[Any], Callable[[Any], None]]:
         return {
-            words.UseDisk: lambda act: self.paths[act.disk].use(act.key),
-            words.LetGo: lambda act: self.paths[act.disk].let_go(),
-            words.AdmitDisk: lambda act: self.paths[act.disk].admit(act.registrations),
-            words.RemoveLives: self._remove_lives,
-            words.TakeDisk: self._take,
-            words.GiveDisk: self._give,
-            words.FormatVolume: self._format,
-            words.LookOver: self._look_over,
-            words.ReachVolume: self._reach,
-            words.LeaveVolume: self._leave,
-            words.SetMembers: self._set_members,
+            events.UseDisk: lambda act: self.paths[act.disk].use(act.key),
+            events.LetGo: lambda act: self.paths[act.disk].let_go(),
+            events.AdmitDisk: lambda act: self.paths[act.disk].admit(act.registrations),
+            events.RemoveLives: self._remove_lives,
+            events.TakeDisk: self._take,
+            events.GiveDisk: self._give,
+            events.FormatVolume: self._format,
+            events.LookOver: self._look_over,
+            events.ReachVolume: self._reach,
+            events.LeaveVolume: self._leave,
+            events.SetMembers: self._set_members,
         }
 
-    def say(self, event: words.DiskEvent) -> None:
+    def say(self, event: events.DiskEvent) -> None:
         """A word to the agent's loop: always a moment later."""
         self.agent.later(0.0002, self.agent.feed, event)
 
@@ -121,11 +121,11 @@ class SimDisks:
             self.owners[path.disk].path_lost()
 
     def _report(self) -> None:
-        self.say(words.DisksSeen(tuple(self._seen(p) for p in self.paths.values())))
+        self.say(events.DisksSeen(tuple(self._seen(p) for p in self.paths.values())))
 
-    def _seen(self, path: DiskPath) -> words.SeenDisk:
+    def _seen(self, path: DiskPath) -> events.SeenDisk:
         head = VolumeFiles.read(self.san.media[self.san.lun_of[path.disk]].read(HEAD_LBA))
-        return words.SeenDisk(
+        return events.SeenDisk(
             path.disk,
             self.san.blocks * 4096,
             4096,
@@ -141,12 +141,12 @@ class SimDisks:
 
     # ---- what the core wants
 
-    def _remove_lives(self, action: words.RemoveLives) -> None:
+    def _remove_lives(self, action: events.RemoveLives) -> None:
         """An owner first ends what it serves for them: it would write for them under its key."""
         path, owner = self.paths[action.disk], self.owners.get(action.disk)
 
         def removed(reason: str) -> None:
-            self.say(words.LivesRemoved(action.disk, action.lives, reason))
+            self.say(events.LivesRemoved(action.disk, action.lives, reason))
 
         def served() -> None:
             path.remove(action.cluster, action.lives, removed)
@@ -156,7 +156,7 @@ class SimDisks:
         else:
             owner.fence(action.lives, served)
 
-    def _take(self, action: words.TakeDisk) -> None:
+    def _take(self, action: events.TakeDisk) -> None:
         owner = self.owners.get(action.disk)
         if owner is not None and owner.epoch == action.epoch:
             owner.ordered(action.volume)
@@ -165,14 +165,14 @@ class SimDisks:
         self.owners[action.disk] = owner
         owner.begin(action.volume)
 
-    def _give(self, action: words.GiveDisk) -> None:
+    def _give(self, action: events.GiveDisk) -> None:
         owner = self.owners.get(action.disk)
         if owner is None or owner.epoch != action.epoch:
-            self.say(words.DiskGiven(action.disk, action.epoch, True))
+            self.say(events.DiskGiven(action.disk, action.epoch, True))
         else:
             owner.release(action.clear)
 
-    def _format(self, action: words.FormatVolume) -> None:
+    def _format(self, action: events.FormatVolume) -> None:
         path = self.paths[action.disk]
         files = VolumeFiles(action.label, action.epoch)
         stamp = ("head", action.disk, action.epoch, self.agent.incarnation)
@@ -180,31 +180,31 @@ class SimDisks:
         def answered(answer: Answer | None) -> None:
             good = answer is not None and answer.status is Status.GOOD
             reason = "" if good else "The disk did not take it."
-            self.say(words.VolumeMade(action.disk, action.epoch, action.label, reason))
+            self.say(events.VolumeMade(action.disk, action.epoch, action.label, reason))
             self._report()
 
         path.command(Write(HEAD_LBA, 1, fua=True), files.block(), answered, stamp)
 
-    def _look_over(self, action: words.LookOver) -> None:
-        self.say(words.VolumeLookedOver(action.disk, action.epoch, action.check, 0, ()))
+    def _look_over(self, action: events.LookOver) -> None:
+        self.say(events.VolumeLookedOver(action.disk, action.epoch, action.check, 0, ()))
 
-    def _reach(self, action: words.ReachVolume) -> None:
+    def _reach(self, action: events.ReachVolume) -> None:
         client = self.clients.get(action.disk)
         if client is None:
             client = self.clients[action.disk] = SimClient(self, self.paths[action.disk])
         client.place(action)
 
-    def _leave(self, action: words.LeaveVolume) -> None:
+    def _leave(self, action: events.LeaveVolume) -> None:
         if (client := self.clients.pop(action.disk, None)) is not None:
             client.end()
 
-    def _set_members(self, action: words.SetMembers) -> None:
+    def _set_members(self, action: events.SetMembers) -> None:
         self.members = action.members
         for owner in list(self.owners.values()):
             owner.members_changed(action.members)
 
     def turned(self, status: VolumeStatus) -> None:
-        self.say(words.VolumeTurned(status))
+        self.say(events.VolumeTurned(status))
 
 
 def _nothing() -> None:

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from agent.storage import events as words
+from agent.storage import events
 from agent.storage.csv import client_events
 from agent.storage.csv.client import VolumeClient
 from lab.simulation.net import End, Link
@@ -71,7 +71,7 @@ class SimClient:
 
     # ---- where it is
 
-    def place(self, order: words.ReachVolume) -> None:
+    def place(self, order: events.ReachVolume) -> None:
         self.volume, self._owner = order.volume, order.owner
         self._networks = order.networks or self.agent.cluster.networks
         owner = None if order.owner is None else order.owner.incarnation

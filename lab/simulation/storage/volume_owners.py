@@ -4,7 +4,7 @@ import collections
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any
 
-from agent.storage import events as words
+from agent.storage import events
 from agent.storage.csv import owner_events
 from agent.storage.csv.owner import OwnerPhase, VolumeOwner
 from lab.simulation.net import End
@@ -126,12 +126,12 @@ class SimOwner:
         if not reason and self.machine.is_mounted:
             checks = self.agent.cluster.storage_checks
             checks.serves(self.path.disk, self.agent.incarnation, self.epoch)
-        self.disks.say(words.DiskTaken(self.path.disk, self.epoch, reason))
+        self.disks.say(events.DiskTaken(self.path.disk, self.epoch, reason))
 
     def _said_given(self, is_clean: bool, reason: str) -> None:
         checks = self.agent.cluster.storage_checks
         checks.serves_no_more(self.path.disk, self.agent.incarnation)
-        self.disks.say(words.DiskGiven(self.path.disk, self.epoch, is_clean, reason))
+        self.disks.say(events.DiskGiven(self.path.disk, self.epoch, is_clean, reason))
 
     # ---- reservation and mount
 

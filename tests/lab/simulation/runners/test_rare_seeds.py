@@ -5,7 +5,7 @@ from contextlib import AbstractContextManager
 
 import pytest
 
-from lab.simulation.runners import rare_orders as orders
+from lab.simulation.runners import rare_orders
 from lab.simulation.runners.rare_orders import ORDERS, Order
 from lab.simulation.runners.rare_seeds import play
 from tests import mutants
@@ -13,13 +13,13 @@ from tests import mutants
 SEEDS = range(2 * len(ORDERS))
 TRIES = 12
 SHOWN: dict[Callable[[], AbstractContextManager[None]], Order] = {
-    mutants.take_a_lost_state_for_a_first_life: orders.promiser_returns,
-    mutants.decide_on_after_changed_votes: orders.promiser_dies_as_others_join,
-    mutants.forget_longer_promises: orders.promises_become_shorter,
-    mutants.count_the_lease_from_the_answer: orders.answers_come_late,
-    mutants.forget_what_the_witness_remembers: orders.minority_takes_over,
-    mutants.commit_without_comparing_the_view: orders.target_leaves_during_the_consent,
-    mutants.tell_of_a_death_after_the_end: orders.nobody_has_patience,
+    mutants.take_a_lost_state_for_a_first_life: rare_orders.promiser_returns,
+    mutants.decide_on_after_changed_votes: rare_orders.promiser_dies_as_others_join,
+    mutants.forget_longer_promises: rare_orders.promises_become_shorter,
+    mutants.count_the_lease_from_the_answer: rare_orders.answers_come_late,
+    mutants.forget_what_the_witness_remembers: rare_orders.minority_takes_over,
+    mutants.commit_without_comparing_the_view: rare_orders.target_leaves_during_the_consent,
+    mutants.tell_of_a_death_after_the_end: rare_orders.nobody_has_patience,
 }
 
 

@@ -1,7 +1,7 @@
 """The table of faults that can be ordered by name."""
 
-from lab.faults.table import FAULTS
-from lab.matrix.hurts import HURTS
+from lab.faults.live import FAULTS
+from lab.matrix.rows import HURTS
 
 
 def test_every_fault_says_what_happens_in_a_sentence_or_two() -> None:

@@ -30,8 +30,8 @@ def listing(
     if not listed:
         typer.echo(context.get_help())
         return
+    from lab.faults.live import FAULTS
     from lab.faults.roles import ROLES
-    from lab.faults.table import FAULTS
 
     if as_json:
         rows = {
@@ -71,7 +71,7 @@ def strike(
 
     Exit code 4: nobody can say that it took effect, or that it healed. Ctrl-C heals at once.
     """
-    from lab.faults.table import FAULTS
+    from lab.faults.live import FAULTS
     from lab.topology.marked_yaml import did_you_mean
     from lab.topology.words import wire_span
 
@@ -101,8 +101,8 @@ async def _strike(
 
     from cli.io.client import Client
     from lab.faults.interface import struck
+    from lab.faults.live import made
     from lab.faults.roles import victims
-    from lab.faults.table import made
 
     note = noting(as_json)
     api = Client(url)

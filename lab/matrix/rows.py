@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from lab.simulation.cluster import SimCluster
-from lab.simulation.faults import operators as people
+from lab.simulation.faults import operators
 from lab.simulation.faults.catalog import (
     LAB_FAULTS,
     NODE_FAULTS,
@@ -170,7 +170,7 @@ def _cut_pair(aim: Aim) -> Fault:
 
 
 def _drain(actor: str, aim: Aim) -> Fault:
-    return people.drain(aim.cluster, aim.node(actor))
+    return operators.drain(aim.cluster, aim.node(actor))
 
 
 OF_A_MIGRATION: tuple[Hurt, ...] = (
@@ -187,18 +187,18 @@ OF_A_MIGRATION: tuple[Hurt, ...] = (
     Hurt("network", "narrow", USUAL_S, lambda aim: Narrow(aim.cluster)),
     Hurt("network", "reset", 0.0, lambda aim: Reset(aim.cluster, aim.source, aim.attempt)),
     Hurt("operators", "cancel", 0.0, lambda aim: CancelMigration(aim.cluster, aim.attempt)),
-    Hurt("operators", "cancel twice", 0.0, lambda a: people.CancelTwice(a.cluster, a.attempt)),
-    Hurt("operators", "stop VM", USUAL_S, lambda a: people.stop_vm(a.cluster, a.vm), moves=ENDS),
+    Hurt("operators", "cancel twice", 0.0, lambda a: operators.CancelTwice(a.cluster, a.attempt)),
+    Hurt("operators", "stop VM", USUAL_S, lambda a: operators.stop_vm(a.cluster, a.vm), moves=ENDS),
     Hurt(
         "operators",
         "send back",
         USUAL_S,
-        lambda aim: people.send_back(aim.cluster, aim.vm, aim.source),
+        lambda aim: operators.send_back(aim.cluster, aim.vm, aim.source),
         moves=ENDS,
     ),
     Hurt("operators", "drain source", USUAL_S, partial(_drain, "source"), moves=ENDS),
     Hurt("operators", "drain target", USUAL_S, partial(_drain, "target"), moves=ENDS),
-    Hurt("operators", "turn clocks", USUAL_S, lambda aim: people.turn_clocks(aim.cluster)),
+    Hurt("operators", "turn clocks", USUAL_S, lambda aim: operators.turn_clocks(aim.cluster)),
 )
 
 HURTS: dict[str, Hurt] = {

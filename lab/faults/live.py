@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from lab.errors import LabError
-from lab.faults import clocks, people, programs, storage
+from lab.faults import api_clients, clocks, programs, storage
 from lab.faults.interface import Fault
 from lab.home import LabRecord
 
@@ -53,8 +53,8 @@ FAULTS: dict[str, Known] = {
     "san-sleep": Known(storage.SanAsleep, Hits.ALL, "pause san", SAN),
     "no-witness": Known(storage.WitnessAway, Hits.ALL, "witness down", FOLDER),
     "full-disk": Known(storage.Unwritable, Hits.NODE),
-    "cancel-twice": Known(people.CancelledTwice, Hits.ALL, "cancel twice", "a migration"),
-    "deaf-readers": Known(people.DeafReaders, Hits.ALL),
+    "cancel-twice": Known(api_clients.CancelledTwice, Hits.ALL, "cancel twice", "a migration"),
+    "deaf-readers": Known(api_clients.DeafReaders, Hits.ALL),
 }
 
 

@@ -2,7 +2,7 @@
 
 from lab.scenarios.history import History, figures_of
 from lab.scenarios.script import parse
-from lab.simulation.runners.scenario import Story
+from lab.scenarios.simulated.runner import Story
 
 
 def played(text: str) -> tuple[str, History]:

@@ -8,8 +8,8 @@ import pytest
 from lab.cluster import Cluster, running, topology_of
 from lab.errors import LabError
 from lab.faults.interface import struck
+from lab.faults.live import made
 from lab.faults.roles import victims
-from lab.faults.table import made
 from lab.home import Home
 
 STRIKES = ("fast-clock", "restless-clock", "starve", "sleep", "deaf-readers")

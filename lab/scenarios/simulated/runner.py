@@ -17,6 +17,7 @@ from lab.scenarios.conditions import Sight
 from lab.scenarios.history import History
 from lab.scenarios.orders import Stage, order_of
 from lab.scenarios.script import Line, Script
+from lab.scenarios.simulated.recorder import Recorder
 from lab.scenarios.standing import END, Rows, Standing, places
 from lab.scenarios.triggers import Trigger, Watch, chance_of
 from lab.simulation.cluster import WITNESS_OF, Setting, SimCluster
@@ -26,7 +27,6 @@ from lab.simulation.net import Weather
 from lab.simulation.operators import wave_vm
 from lab.simulation.runners.chaos import RATE_OFF_MAX
 from lab.simulation.runners.partitions import apart
-from lab.simulation.runners.recording import Recorder
 from lab.simulation.storage.san import BLOCK_BYTES, SimSan
 from lab.simulation.storage.volume_files import FILE_BLOCKS
 from lab.simulation.storage.volume_operators import make_volumes, volume_complaints

@@ -5,9 +5,9 @@ missing.
 import pytest
 
 from lab.matrix.cells import CELLS, CROSSED, EMPTY, Cell
-from lab.matrix.hurts import HURTS
 from lab.matrix.moments import MACHINES, ROADS, STATES, STEPS
 from lab.matrix.playing import WELL_MAX_S, Played, Verdict, play
+from lab.matrix.rows import HURTS
 from lab.simulation.faults.catalog import FAULTS
 from lab.simulation.faults.storage import STORAGE_FAULTS
 

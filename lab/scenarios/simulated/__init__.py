@@ -1,0 +1,1 @@
+"""The simulated backend of scenarios: runs a script on a `SimCluster`."""
