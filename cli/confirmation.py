@@ -38,6 +38,6 @@ def swear(
     if oath is None:
         oath = desk.typed(call, f"{warning} {words}\n>")
         if oath is None:
-            raise BadWords(f'forcing needs an oath: say --oath "{words}" if it is true')
+            raise BadWords(f'forcing needs an oath: say --confirm "{words}" if it is true')
     if " ".join(oath.lower().split()).rstrip(".") != words:
         raise BadWords(f'nothing was done: the oath is "{words}", not {oath!r}')

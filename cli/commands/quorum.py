@@ -90,7 +90,7 @@ def set_mode(
 
 @group.command(
     epilog=examples(
-        "hvlab quorum force node1", f'hvlab quorum force node1 node2 --oath "{OATH}" --json'
+        "hvlab quorum force node1", f'hvlab quorum force node1 node2 --confirm "{OATH}" --json'
     )
 )
 def force(
@@ -99,6 +99,8 @@ def force(
     oath: Annotated[
         str | None,
         typer.Option(
+            "--confirm",
+            "--oath",
             metavar="WORDS",
             help=f'"{OATH}": look first. Left out: it is asked for, but never of a script.',
         ),

@@ -98,7 +98,13 @@ def test_what_the_cluster_refuses_is_its_sentence(
 
 
 @pytest.mark.parametrize(
-    "words", [["--oath", OATH], ["--oath", " No other  node runs. "], ["--oath", OATH, "--json"]]
+    "words",
+    [
+        ["--confirm", OATH],
+        ["--oath", OATH],
+        ["--oath", " No other  node runs. "],
+        ["--oath", OATH, "--json"],
+    ],
 )
 def test_force_is_done_for_whoever_swears(api: FakeApi, words: list[str]) -> None:
     api.say("POST /quorum/force", (200, quorum(forced=True)))
@@ -118,9 +124,10 @@ def test_force_asks_a_person_for_the_oath(api: FakeApi) -> None:
 @pytest.mark.parametrize(
     ("words", "types", "says"),
     [
-        ([], None, f'say --oath "{OATH}" if it is true'),
+        ([], None, f'say --confirm "{OATH}" if it is true'),
         ([], "yes", "nothing was done: the oath is"),
         (["--oath", "I think so"], OATH, "nothing was done: the oath is"),
+        (["--confirm", "yes"], OATH, "nothing was done: the oath is"),
         (["--oath", ""], OATH, "nothing was done: the oath is"),
     ],
 )
