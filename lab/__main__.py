@@ -16,7 +16,7 @@ FAMILIES = {
     "lab.commands.labs": ("up", "down", "logs", "schema"),
     "lab.commands.batch": ("batch",),
     "lab.commands.faults": ("fault",),
-    "lab.commands.strikes": ("fault",),
+    "lab.commands.inject": ("fault",),
     "lab.commands.clients": ("client",),
     "lab.commands.scenarios": ("play",),
     "lab.commands.chaos": ("chaos",),

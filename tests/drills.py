@@ -11,7 +11,7 @@ from coordinator import requests
 from coordinator.requests import Accepted, CreateVm, JoinNode, MigrateVm, Response
 from coordinator.store.interface import Txn
 from lab.simulation.cluster import Setting, SimCluster
-from lab.simulation.faults.catalog import cut_between, cut_from_coordinators, cut_off, mute
+from lab.simulation.faults.catalog import cut_between, cut_from_coordinators, cut_off, drop_outbound
 from lab.simulation.operators import wave_vm
 from lab.simulation.store import Fate
 from protocol.messages import Heartbeat, HeartbeatAnswer, StartVm
@@ -134,7 +134,7 @@ def late_answers() -> SimCluster:
     kept: list[HeartbeatAnswer] = []  # so that no id is used twice
     cluster.net.drops = delay
     cluster.run(20.0)
-    cuts = [mute(cluster, ONE), cut_from_coordinators(cluster, ONE)]
+    cuts = [drop_outbound(cluster, ONE), cut_from_coordinators(cluster, ONE)]
     for cut in cuts:
         cut.begin()
     cluster.run(60.0)

@@ -74,7 +74,7 @@ def test_who_does_not_know_what_is_broken_finds_it_soon(mutant: Mutant) -> None:
 
 def test_the_matrix_shows_a_source_that_guesses_what_was_decided() -> None:
     moment = Moment("Deciding", "source")
-    story = hunting.cell(Cell(moment, "coordinator: kill leader, 9 s"))
+    story = hunting.cell(Cell(moment, "coordinator: kill-coordinator, 9 s"))
 
     assert not story.play()
     with mutants.guess_what_was_decided():

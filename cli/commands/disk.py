@@ -139,7 +139,7 @@ def owner(
 
 @disk.command(
     epilog=examples(
-        'hvlab disk force "Cluster Disk 1"', f'hvlab disk force Volume1 --oath "{DISK_OATH}"'
+        'hvlab disk force "Cluster Disk 1"', f'hvlab disk force Volume1 --confirm "{DISK_OATH}"'
     )
 )
 def force(
@@ -148,6 +148,8 @@ def force(
     oath: Annotated[
         str | None,
         typer.Option(
+            "--confirm",
+            "--oath",
             metavar="WORDS",
             help=f'"{DISK_OATH}": look first. Left out: it is asked for, but never of a script.',
         ),

@@ -11,9 +11,9 @@ from lab.chaos.maker import Maker, Terms
 from lab.chaos.schedule import Schedule, line_of, new_schedule, timed
 from lab.chaos.seen import Move, Seen
 from lab.scenarios.playing import SIMULATED
+from lab.scenarios.simulated.runner import WELL, Story
 from lab.simulation.cluster import SimCluster
 from lab.simulation.invariants.votes import Violation
-from lab.simulation.runners.scenario import WELL, Story
 from lab.simulation.storage.volume_operators import begin_anew
 from protocol.names import AttemptId, QuorumMode, Step
 

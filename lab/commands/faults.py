@@ -11,6 +11,7 @@ from lab.home import LabRecord
 from lab.process.procfs import Process
 
 Target = Annotated[str, typer.Argument(metavar="NODE|coordinator|san", help="Whom it shall hit.")]
+Node = Annotated[str, typer.Argument(metavar="NODE", help="The node.")]
 San = Annotated[str, typer.Argument(metavar="san", help="The san: what is cut are paths to it.")]
 Wired = Annotated[
     str, typer.Argument(metavar="NODE|coordinator|san", help="Whose wires, or the san's paths.")
@@ -19,7 +20,8 @@ Peer = Annotated[
     str | None, typer.Option("--peer", help="Only to and from this one; left out: everybody.")
 ]
 WayOfWire = Annotated[
-    str, typer.Option("--way", metavar="both|out|in", help="Seen from whose wire it is.")
+    str,
+    typer.Option("--direction", "--way", metavar="both|out|in", help="Seen from whose wire it is."),
 ]
 Kind = Annotated[
     str | None, typer.Option("--class", help="Only this class of traffic, such as heartbeat.")
@@ -84,9 +86,16 @@ def pause_command(
     do("pause", target, name, as_json, agent_only)
 
 
-@fault.command("resume", epilog=examples("hvlab fault resume node2"))
+@fault.command("pause-agent", epilog=examples("hvlab fault pause-agent node2"))
+def pause_agent_command(target: Node, name: LabName = None, as_json: Json = False) -> None:
+    """SIGSTOP a node's agent, but not its guests. Same as pause --agent-only."""
+    do("pause", target, name, as_json, agent_only=True)
+
+
+@fault.command("unpause", epilog=examples("hvlab fault unpause node2"))
+@fault.command("resume", epilog=examples("hvlab fault unpause node2"), hidden=True)
 def resume_command(target: Target, name: LabName = None, as_json: Json = False) -> None:
-    """SIGCONT what was paused."""
+    """SIGCONT what was paused. Alias: resume."""
     do("resume", target, name, as_json)
 
 
@@ -101,7 +110,7 @@ def restart_command(target: Target, name: LabName = None, as_json: Json = False)
     epilog=examples(
         "hvlab fault cut san --node node2",
         "hvlab fault cut node1 --network migration",
-        "hvlab fault cut node1 --peer node2 --way out --class heartbeat",
+        "hvlab fault cut node1 --peer node2 --direction out --class heartbeat",
     ),
 )
 def cut_command(
@@ -126,10 +135,34 @@ def cut_command(
         wires("cut", target, network, peer, way, kind, port, 1.0, name, as_json)
 
 
-@fault.command("lose", epilog=examples("hvlab fault lose node1 --network csv --share 20%"))
+@fault.command("isolate", epilog=examples("hvlab fault isolate node1"))
+def isolate_command(target: Node, name: LabName = None, as_json: Json = False) -> None:
+    """Drop all packets to and from a node until `heal`. Same as cut NODE."""
+    cut_command(target, way="both", name=name, as_json=as_json)
+
+
+@fault.command("drop-outbound", epilog=examples("hvlab fault drop-outbound node1"))
+def drop_outbound_command(target: Node, name: LabName = None, as_json: Json = False) -> None:
+    """Drop all packets that a node sends until `heal`. Same as cut --direction out."""
+    cut_command(target, way="out", name=name, as_json=as_json)
+
+
+@fault.command("drop-inbound", epilog=examples("hvlab fault drop-inbound node1"))
+def drop_inbound_command(target: Node, name: LabName = None, as_json: Json = False) -> None:
+    """Drop all packets sent to a node until `heal`. Same as cut --direction in."""
+    cut_command(target, way="in", name=name, as_json=as_json)
+
+
+PACKET_LOSS_EXAMPLES = examples("hvlab fault packet-loss node1 --network csv --fraction 20%")
+
+
+@fault.command("packet-loss", epilog=PACKET_LOSS_EXAMPLES)
+@fault.command("lose", epilog=PACKET_LOSS_EXAMPLES, hidden=True)
 def lose_command(
     target: Wired,
-    share: Annotated[str, typer.Option("--share", help="Which part of the packets: 20%, or 0.2.")],
+    share: Annotated[
+        str, typer.Option("--fraction", "--share", help="Fraction of packets to drop: 20% or 0.2.")
+    ],
     network: OnNetwork = None,
     peer: Peer = None,
     way: WayOfWire = "both",
@@ -139,7 +172,7 @@ def lose_command(
     as_json: Json = False,
 ) -> None:
     """Some packets to and from a node are lost until `heal`; what is lost of a connection comes
-    later. Where wires can be cut.
+    later. Where wires can be cut. Alias: lose.
     """
     from lab.topology.words import wire_share  # loads what other commands need not
 
@@ -148,7 +181,7 @@ def lose_command(
     except ValueError as exc:
         raise typer.BadParameter(str(exc)) from exc
     if not lost:
-        raise typer.BadParameter("with --share 0 nothing is lost: choose more, such as 20%")
+        raise typer.BadParameter("with --fraction 0 nothing is lost: choose more, such as 20%")
     wires("lose", target, network, peer, way, kind, port, lost, name, as_json)
 
 

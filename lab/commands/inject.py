@@ -1,8 +1,8 @@
-"""`hvlab fault --list` and `strike`: faults by name, for a while, each with its proof."""
+"""`hvlab fault --list` and `inject`: faults by name, for a while, each with its proof."""
 
 import asyncio
 import random
-from typing import Annotated
+from typing import Annotated, Any
 
 import rich.table
 import typer
@@ -12,6 +12,7 @@ from cli.io.runner import run
 from cli.session import Json, examples
 from lab.commands.faults import fault
 from lab.commands.labs import LabName, find_api, go_to_lab, noting, print_data
+from lab.faults.catalog import CATALOG, FaultType, find
 from lab.home import LabRecord
 
 USUAL = "5s"
@@ -20,44 +21,61 @@ USUAL = "5s"
 def listing(
     context: typer.Context,
     listed: Annotated[
-        bool, typer.Option("--list", help="Say what strike can do, to whom, and where.")
+        bool, typer.Option("--list", help="List the faults and where each can be injected.")
     ] = False,
     as_json: Json = False,
 ) -> None:
-    """Hurt a lab: kill, pause, restart; cut wires; strike with a fault of the list."""
+    """Inject faults: kill, pause or restart a process; cut or slow a network."""
     if context.invoked_subcommand is not None:
         return
     if not listed:
         typer.echo(context.get_help())
         return
-    from lab.faults.live import FAULTS
+    from lab.faults.live import LIVE_FAULTS
     from lab.faults.roles import ROLES
 
-    if as_json:
-        rows = {
-            name: {
-                "does": one.does,
-                "hits": one.hits.value,
-                "needs": one.needs,
-                "fabrics": one.fabrics,
-            }
-            for name, one in FAULTS.items()
+    rows: dict[str, dict[str, Any]] = {}
+    table = _table("fault", "hits", "what happens", "needs", "fabrics")
+    for name, live in LIVE_FAULTS.items():
+        entry = CATALOG[name]
+        fabrics = (*(["simulated"] if entry.is_simulated else []), "loopback", "netns")
+        rows[entry.alias or name] = {  # programs rely on the older names as keys
+            "name": name,
+            "does": entry.summary,
+            "hits": live.hits.value,
+            "needs": live.needs,
+            "fabrics": fabrics,
         }
+        summary = entry.summary + (f" Alias: {entry.alias}." if entry.alias else "")
+        table.add_row(name, live.hits.value, summary, live.needs, ", ".join(fabrics))
+    if as_json:
         print_data({"faults": rows, "roles": ROLES})
         return
-    table = rich.table.Table(box=None, padding=(0, 2, 0, 0), pad_edge=False)
-    for heading in ("fault", "hits", "what happens", "needs", "fabrics"):
-        table.add_column(heading, no_wrap=heading == "fault")
-    for name, one in FAULTS.items():
-        table.add_row(name, one.hits.value, one.does, one.needs, ", ".join(one.fabrics))
+    others = _table("fault", "what happens", "use")
+    for name, entry in CATALOG.items():
+        if name not in LIVE_FAULTS:
+            others.add_row(name, entry.summary, _other_use(entry))
     console = rich.console.Console()
-    console.print(table)
+    console.print("Faults for hvlab fault inject:", table)
+    console.print("\nOther faults:", others)
     console.print("\nWhom it hits is a name, or a role:")
     for role, words in ROLES.items():
         console.print(f"  {role:<9} {words}", highlight=False)
 
 
-def strike(
+def _table(*headings: str) -> rich.table.Table:
+    table = rich.table.Table(box=None, padding=(0, 2, 0, 0), pad_edge=False)
+    for heading in headings:
+        table.add_column(heading, no_wrap=heading == "fault")
+    return table
+
+
+def _other_use(entry: FaultType) -> str:
+    """Say where a fault that `inject` lacks is available."""
+    return f"'{entry.script}' in a scenario script" if entry.script else "hvlab sim --matrix"
+
+
+def inject(
     name: Annotated[str, typer.Argument(metavar="FAULT", help="One of hvlab fault --list.")],
     role: Annotated[
         str, typer.Argument(metavar="[WHO]", help="A node, a coordinator, or a role: owner, ...")
@@ -67,27 +85,37 @@ def strike(
     lab: LabName = None,
     as_json: Json = False,
 ) -> None:
-    """Hurt somebody for a while, prove that it took effect, heal it, and prove that, too.
+    """Inject a fault for a while, then heal it, and verify both. Alias: strike.
 
     Exit code 4: nobody can say that it took effect, or that it healed. Ctrl-C heals at once.
     """
-    from lab.faults.live import FAULTS
-    from lab.topology.marked_yaml import did_you_mean
     from lab.topology.words import wire_span
 
-    if name not in FAULTS:
-        raise BadWords(f"there is no fault {name!r}: {did_you_mean(name, FAULTS)}")
+    standard_name = _live_fault_name(name)
     try:
         lasts_s = wire_span(lasts)
     except ValueError as exc:
         raise BadWords(str(exc)) from exc
     record, url = go_to_lab(lab), find_api(lab)
-    proofs = run(_strike(record, url, name, role, lasts_s, random.Random(seed), as_json))
+    proofs = run(_inject(record, url, standard_name, role, lasts_s, random.Random(seed), as_json))
     if as_json:
         print_data({"fault": name, "lab": record.name, "for_s": lasts_s, "proofs": proofs})
 
 
-async def _strike(
+def _live_fault_name(name: str) -> str:
+    """Resolve a name or alias. Raises BadWords unless the fault has a live backend."""
+    from lab.faults.live import LIVE_FAULTS
+    from lab.topology.marked_yaml import did_you_mean
+
+    found = find(name)
+    if found is None:
+        raise BadWords(f"there is no fault {name!r}: {did_you_mean(name, LIVE_FAULTS)}")
+    if found.name not in LIVE_FAULTS:
+        raise BadWords(f"fault inject does not support {name!r}: use {_other_use(found)}")
+    return found.name
+
+
+async def _inject(
     record: LabRecord,
     url: str,
     name: str,
@@ -101,17 +129,17 @@ async def _strike(
 
     from cli.io.client import Client
     from lab.faults.interface import struck
-    from lab.faults.live import made
+    from lab.faults.live import LIVE_FAULTS, made
     from lab.faults.roles import victims
 
     note = noting(as_json)
     api = Client(url)
-    hit = await victims(record, role, api, draw)
+    hit = await victims(record, LIVE_FAULTS[name].role or role, api, draw)
     faults = [made(record, name, victim) for victim in hit]
     async with AsyncExitStack() as hurting:
         for fault in faults:
             await hurting.enter_async_context(struck(fault))
-            note(f"{name} strikes {fault.victim}, for {lasts_s:g} s.")
+            note(f"Injected {name} into {fault.victim} for {lasts_s:g} s.")
         await asyncio.sleep(lasts_s)
         proofs = {fault.victim: await fault.verify() for fault in faults}
     for victim, proof in proofs.items():
@@ -143,10 +171,10 @@ def add_to(_app: typer.Typer) -> None:
     """Into the group `hvlab fault`, which is there already."""
     fault.callback(invoke_without_command=True)(listing)
     fault.command(epilog=examples("hvlab fault clock node2 --rate 0.99"))(clock)
-    fault.command(
-        epilog=examples(
-            "hvlab fault strike sleep owner --for 3s",
-            "hvlab fault strike fast-clock minority --for 10s --seed 7",
-            "hvlab fault strike cancel-twice",
-        )
-    )(strike)
+    epilog = examples(
+        "hvlab fault inject pause-agent owner --for 3s",
+        "hvlab fault inject fast-clock minority --for 10s --seed 7",
+        "hvlab fault inject cancel-twice",
+    )
+    fault.command("inject", epilog=epilog)(inject)
+    fault.command("strike", epilog=epilog, hidden=True)(inject)

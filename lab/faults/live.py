@@ -1,14 +1,15 @@
-"""Every fault that can be ordered by name, and where: what is new joins by one line."""
+"""The live backend of the catalogue: what `hvlab fault inject` can do to a running lab."""
 
 import enum
-import inspect
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 
 from lab.errors import LabError
-from lab.faults import api_clients, clocks, programs, storage
+from lab.faults import api_clients, clocks, network, programs, storage
 from lab.faults.interface import Fault
 from lab.home import LabRecord
+from lab.topology.san import SAN
 
 
 class Hits(enum.Enum):
@@ -20,47 +21,48 @@ class Hits(enum.Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Known:
-    """`simulated`: what `lab.simulation` calls the same; `needs`: what not every lab has."""
+class LiveFault:
+    """How one fault of the catalogue is injected into a running lab."""
 
     make: Callable[[LabRecord, str], Fault]
     hits: Hits
-    simulated: str = ""
     needs: str = ""
+    """What the lab must have."""
 
-    @property
-    def does(self) -> str:
-        """As its class says it."""
-        return " ".join((inspect.getdoc(self.make) or "").split())
-
-    @property
-    def fabrics(self) -> tuple[str, ...]:
-        return (*(("simulated",) if self.simulated else ()), "loopback", "netns")
+    role: str = ""
+    """The target, if the fault's name implies one."""
 
 
-CLOCK, SAN, FOLDER = "nodes with a clock", "a san", "a witness in a folder"
+CLOCK, STORAGE, FOLDER = "nodes with a clock", "a san", "a witness in a folder"
+RELAY = "a relay or network namespaces"
 
-FAULTS: dict[str, Known] = {
-    "kill": Known(programs.Killed, Hits.PROGRAM, "kill agent"),
-    "sleep": Known(programs.Asleep, Hits.PROGRAM, "freeze agent"),
-    "machine-sleep": Known(programs.MachineAsleep, Hits.NODE, "freeze node"),
-    "starve": Known(programs.Starved, Hits.NODE),
-    "fast-clock": Known(clocks.Fast, Hits.NODE, "turn clock", CLOCK),
-    "slow-clock": Known(clocks.Slow, Hits.NODE, "turn clock", CLOCK),
-    "restless-clock": Known(clocks.Restless, Hits.NODE, "", CLOCK),
-    "lost-paths": Known(storage.PathsLost, Hits.NODE, "lose path", SAN),
-    "slow-san": Known(storage.SanSlow, Hits.ALL, "slow disk", SAN),
-    "san-sleep": Known(storage.SanAsleep, Hits.ALL, "pause san", SAN),
-    "no-witness": Known(storage.WitnessAway, Hits.ALL, "witness down", FOLDER),
-    "full-disk": Known(storage.Unwritable, Hits.NODE),
-    "cancel-twice": Known(api_clients.CancelledTwice, Hits.ALL, "cancel twice", "a migration"),
-    "deaf-readers": Known(api_clients.DeafReaders, Hits.ALL),
+LIVE_FAULTS: dict[str, LiveFault] = {
+    "kill": LiveFault(programs.Killed, Hits.PROGRAM),
+    "pause": LiveFault(programs.MachineAsleep, Hits.PROGRAM),
+    "pause-agent": LiveFault(programs.Asleep, Hits.PROGRAM),
+    "starve-cpu": LiveFault(programs.Starved, Hits.NODE),
+    "full-disk": LiveFault(storage.Unwritable, Hits.NODE),
+    "kill-coordinator": LiveFault(programs.Killed, Hits.ALL, role="leader"),
+    "pause-coordinator": LiveFault(programs.Asleep, Hits.ALL, role="leader"),
+    "fast-clock": LiveFault(clocks.Fast, Hits.NODE, CLOCK),
+    "slow-clock": LiveFault(clocks.Slow, Hits.NODE, CLOCK),
+    "oscillating-clock": LiveFault(clocks.Restless, Hits.NODE, CLOCK),
+    "isolate": LiveFault(network.DropPackets, Hits.NODE, RELAY),
+    "drop-outbound": LiveFault(partial(network.DropPackets, direction="out"), Hits.NODE, RELAY),
+    "drop-inbound": LiveFault(partial(network.DropPackets, direction="in"), Hits.NODE, RELAY),
+    "witness-down": LiveFault(storage.WitnessAway, Hits.ALL, FOLDER),
+    "cut-san": LiveFault(storage.PathsLost, Hits.NODE, STORAGE),
+    "kill-san": LiveFault(programs.Killed, Hits.ALL, STORAGE, role=SAN),
+    "pause-san": LiveFault(storage.SanAsleep, Hits.ALL, STORAGE),
+    "slow-san": LiveFault(storage.SanSlow, Hits.ALL, STORAGE),
+    "cancel-twice": LiveFault(api_clients.CancelledTwice, Hits.ALL, "a migration"),
+    "stalled-readers": LiveFault(api_clients.DeafReaders, Hits.ALL),
 }
 
 
 def made(lab: LabRecord, name: str, victim: str) -> Fault:
-    """LabError if it cannot hit that one."""
-    known = FAULTS[name]
-    if known.hits is Hits.NODE and victim not in [node.name for node in lab.nodes]:
+    """Create the fault with this standard name. Raises LabError if it cannot hit `victim`."""
+    fault = LIVE_FAULTS[name]
+    if fault.hits is Hits.NODE and victim not in [node.name for node in lab.nodes]:
         raise LabError(f"{name} hits nodes, and {victim} is none: name a node or a role of one")
-    return known.make(lab, victim)
+    return fault.make(lab, victim)

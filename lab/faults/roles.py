@@ -37,6 +37,8 @@ async def victims(lab: LabRecord, role: str, api: Client, draw: random.Random) -
             return tuple(draw.sample(nodes, max(1, (len(nodes) - 1) // 2)))
         case "random":
             return (draw.choice(nodes),)
+        case "san":
+            return (lab.san.name,)
     known = (*nodes, *(one.name for one in lab.coordinators))
     if role not in known:
         raise LabError(f"there is no {role!r} to be hurt: {did_you_mean(role, (*ROLES, *known))}")

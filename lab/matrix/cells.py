@@ -9,10 +9,10 @@ from lab.matrix.moments import MACHINES, STEPS, Moment
 from lab.matrix.rows import HURTS
 
 AT_STATES = (
-    "source: kill agent, 9 s",
-    "target: kill agent, 9 s",
-    "coordinator: kill leader, 9 s",
-    "network: cut pair, 9 s",
+    "source: kill, 9 s",
+    "target: kill, 9 s",
+    "coordinator: kill-coordinator, 9 s",
+    "network: cut, 9 s",
 )
 """What strikes in each state of a machine; steps have all rows."""
 
@@ -31,16 +31,16 @@ class Cell:
 NUMBERS = {moment.name: number for number, moment in enumerate(STEPS, start=1)}
 
 NEVER: tuple[tuple[str, int, int, str], ...] = (
-    ("source: storage fails", 1, 14, "the VM's disks are opened at the other end"),
-    ("target: storage fails", 11, 14, "the VM's disks are open already"),
-    ("target: lose worker", 1, 3, "no process has been made for the VM there yet"),
+    ("source: storage-fails", 1, 14, "the VM's disks are opened at the other end"),
+    ("target: storage-fails", 11, 14, "the VM's disks are open already"),
+    ("target: kill-guest", 1, 3, "no process has been made for the VM there yet"),
     ("target: evict", 1, 14, "a node that gets a VM, or has one, is not let go"),
-    ("source: lose worker", 12, 14, "the VM has left, and its process ends by itself"),
-    ("source: freeze writing", 11, 14, "its guest writes nothing any more"),
-    ("san: owner freezes writing", 11, 14, "nobody writes until the guest runs again"),
-    ("network: narrow", 10, 13, "no page travels then"),
-    ("network: reset", 1, 4, "the connection is not there yet"),
-    ("network: reset", 12, 13, "the connection has served its purpose, and is closed"),
+    ("source: kill-guest", 12, 14, "the VM has left, and its process ends by itself"),
+    ("source: pause-in-write", 11, 14, "its guest writes nothing any more"),
+    ("san: pause-owner-in-write", 11, 14, "nobody writes until the guest runs again"),
+    ("network: limit-bandwidth", 10, 13, "no page travels then"),
+    ("network: reset-connection", 1, 4, "the connection is not there yet"),
+    ("network: reset-connection", 12, 13, "the connection has served its purpose, and is closed"),
     ("operators: cancel", 1, 1, "there is no attempt yet that could be cancelled"),
     ("operators: cancel", 12, 14, "it is decided, and nobody can cancel it any more"),
 )

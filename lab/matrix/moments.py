@@ -32,12 +32,12 @@ UNVERIFIED = Road(verify=Verify.OFF)
 SAMPLED = Road(verify=Verify.SAMPLED)
 PULLED = Road(POST_COPY, Verify.OFF)
 PULLED_VERIFIED = Road(POST_COPY)
-BROKEN = Road(at=Step.FIRST_ROUND, first="network: reset")
-REFUSED = Road(at=Step.RESERVE, first="target: storage fails, 9 s")
+BROKEN = Road(at=Step.FIRST_ROUND, first="network: reset-connection")
+REFUSED = Road(at=Step.RESERVE, first="target: storage-fails, 9 s")
 CANCELLED = Road(at=Step.FIRST_ROUND, first="operators: cancel")
-LEADERLESS = Road(at=Step.FIRST_ROUND, first="coordinator: kill leader, 9 s")
-LEFT_ALONE = Road(at=Step.PAUSE, first="coordinator: kill leader, 9 s")
-BUSY = Road(verify=Verify.OFF, at=Step.FIRST_ROUND, first="san: slow disk, 9 s")
+LEADERLESS = Road(at=Step.FIRST_ROUND, first="coordinator: kill-coordinator, 9 s")
+LEFT_ALONE = Road(at=Step.PAUSE, first="coordinator: kill-coordinator, 9 s")
+BUSY = Road(verify=Verify.OFF, at=Step.FIRST_ROUND, first="san: slow-san, 9 s")
 
 ROADS: dict[str, dict[str, Road]] = {
     "source": {

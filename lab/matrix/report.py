@@ -5,6 +5,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from lab.bench.report import Machine, Section, Table, page
+from lab.faults.catalog import CATALOG
 from lab.matrix.cells import AT_STATES, EMPTY, Cell
 from lab.matrix.moments import MACHINES, STEPS
 from lab.matrix.playing import Played, Verdict
@@ -111,4 +112,10 @@ def _place(cell: Cell) -> dict[str, Any]:
     hurt = HURTS[cell.hurt]
     at = {"state": cell.moment.name, "of": cell.moment.end} if cell.moment.end else {}
     where = at or {"step": cell.moment.name}
-    return {**where, "actor": hurt.actor, "fault": hurt.fault, "lasts_s": hurt.lasts_s}
+    return {
+        **where,
+        "actor": hurt.actor,
+        "fault": CATALOG[hurt.fault].simulation_id,
+        "name": hurt.fault,
+        "lasts_s": hurt.lasts_s,
+    }

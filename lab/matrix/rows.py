@@ -29,11 +29,11 @@ USUAL_S = 9.0
 """How long a fault lasts of which nothing else is said: three leases."""
 
 LENGTHS_S = {
-    "kill agent": (0.3, USUAL_S),
-    "freeze agent": (1.0, 5.0, 20.0),
-    "freeze node": (1.0, 5.0),
-    "kill leader": (0.3, USUAL_S),
-    "pause leader": (1.0, 5.0, 20.0),
+    "kill": (0.3, USUAL_S),
+    "pause-agent": (1.0, 5.0, 20.0),
+    "pause": (1.0, 5.0),
+    "kill-coordinator": (0.3, USUAL_S),
+    "pause-coordinator": (1.0, 5.0, 20.0),
 }
 """Shorter and longer than a lease, where that makes a difference."""
 
@@ -98,11 +98,17 @@ class Hurt:
 
 # ---- faults that have a table already
 
-OF_ONE_NODE = ("lose path", "steal key", "freeze writing")
+OF_ONE_NODE = ("cut-san", "preempt-key", "pause-in-write")
 """Faults of storage that hurt the node that they are told; the others find their victim."""
 
-OF_COORDINATORS = ("kill leader", "pause leader", "pause, rival", "rival", "set wall clock")
-OF_PEOPLE = ("join", "new quorum", "new weight")
+OF_COORDINATORS = (
+    "kill-coordinator",
+    "pause-coordinator",
+    "pause-and-takeover",
+    "takeover",
+    "step-wall-clock",
+)
+OF_PEOPLE = ("add-node", "set-quorum", "set-weight")
 
 
 def _of_node(actor: str, fault: str, aim: Aim) -> Fault:
@@ -174,31 +180,39 @@ def _drain(actor: str, aim: Aim) -> Fault:
 
 
 OF_A_MIGRATION: tuple[Hurt, ...] = (
-    Hurt("coordinator", "cut off", USUAL_S, _cut_leader),
-    Hurt("network", "cut pair", 1.0, _cut_pair),
+    Hurt("coordinator", "isolate", USUAL_S, _cut_leader),
+    Hurt("network", "cut", 1.0, _cut_pair),
     # Who does not hear the other for a lease may have to leave the view.
-    Hurt("network", "cut pair", USUAL_S, _cut_pair, moves=ENDS),
-    Hurt("network", "cut to target", USUAL_S, partial(_cut_one_way, "source"), moves=ENDS),
-    Hurt("network", "cut to source", USUAL_S, partial(_cut_one_way, "target"), moves=ENDS),
-    Hurt("network", "cut of pages", USUAL_S, partial(_cut_network, "migration"), Needs.NETWORKS),
-    Hurt("network", "cut of heartbeats", USUAL_S, partial(_cut_network, "lan"), Needs.NETWORKS),
+    Hurt("network", "cut", USUAL_S, _cut_pair, moves=ENDS),
+    Hurt("network", "cut-to-target", USUAL_S, partial(_cut_one_way, "source"), moves=ENDS),
+    Hurt("network", "cut-to-source", USUAL_S, partial(_cut_one_way, "target"), moves=ENDS),
+    Hurt(
+        "network",
+        "cut-migration-network",
+        USUAL_S,
+        partial(_cut_network, "migration"),
+        Needs.NETWORKS,
+    ),
+    Hurt("network", "cut-heartbeat-network", USUAL_S, partial(_cut_network, "lan"), Needs.NETWORKS),
     Hurt("network", "flap", USUAL_S, lambda aim: Flap(aim.cluster, aim.ways), moves=ENDS),
-    Hurt("network", "late", USUAL_S, lambda aim: Late(aim.cluster, aim.ways)),
-    Hurt("network", "narrow", USUAL_S, lambda aim: Narrow(aim.cluster)),
-    Hurt("network", "reset", 0.0, lambda aim: Reset(aim.cluster, aim.source, aim.attempt)),
+    Hurt("network", "delay", USUAL_S, lambda aim: Late(aim.cluster, aim.ways)),
+    Hurt("network", "limit-bandwidth", USUAL_S, lambda aim: Narrow(aim.cluster)),
+    Hurt(
+        "network", "reset-connection", 0.0, lambda aim: Reset(aim.cluster, aim.source, aim.attempt)
+    ),
     Hurt("operators", "cancel", 0.0, lambda aim: CancelMigration(aim.cluster, aim.attempt)),
-    Hurt("operators", "cancel twice", 0.0, lambda a: operators.CancelTwice(a.cluster, a.attempt)),
-    Hurt("operators", "stop VM", USUAL_S, lambda a: operators.stop_vm(a.cluster, a.vm), moves=ENDS),
+    Hurt("operators", "cancel-twice", 0.0, lambda a: operators.CancelTwice(a.cluster, a.attempt)),
+    Hurt("operators", "stop-vm", USUAL_S, lambda a: operators.stop_vm(a.cluster, a.vm), moves=ENDS),
     Hurt(
         "operators",
-        "send back",
+        "migrate-back",
         USUAL_S,
         lambda aim: operators.send_back(aim.cluster, aim.vm, aim.source),
         moves=ENDS,
     ),
-    Hurt("operators", "drain source", USUAL_S, partial(_drain, "source"), moves=ENDS),
-    Hurt("operators", "drain target", USUAL_S, partial(_drain, "target"), moves=ENDS),
-    Hurt("operators", "turn clocks", USUAL_S, lambda aim: operators.turn_clocks(aim.cluster)),
+    Hurt("operators", "drain-source", USUAL_S, partial(_drain, "source"), moves=ENDS),
+    Hurt("operators", "drain-target", USUAL_S, partial(_drain, "target"), moves=ENDS),
+    Hurt("operators", "lengthen-leases", USUAL_S, lambda aim: operators.turn_clocks(aim.cluster)),
 )
 
 HURTS: dict[str, Hurt] = {

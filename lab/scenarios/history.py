@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from lab.scenarios.aliases import NAMED_CUTS, spellings, standard_form
 from lab.scenarios.conditions import Sight
 from lab.scenarios.standing import Standing
 
@@ -166,41 +167,45 @@ def spells(history: History) -> Iterator[Spell]:
     run.
     """
     for number, deed in enumerate(history.deeds):
-        hosts, ends = _undone_by(deed.words.split())
+        hosts, ends = _undone_by(standard_form(deed.words.split()))
         if ends:
-            later = (one.at_s for one in history.deeds[number:] if one.words in ends)
+            later = (one.at_s for one in history.deeds[number:] if _standard(one.words) in ends)
             yield Spell(deed.words, hosts, deed.at_s, next(later, history.lasted_s))
 
 
 def healings(words: str) -> tuple[str, ...]:
     """The commands each of which undoes this one; none if nothing has to be undone."""
-    match words.split():
+    match standard_form(words.split()):
         case ["stop", vm]:
             return (f"start {vm}",)
         case ["drain", node]:
             return (f"resume {node}",)
         case said:
-            return _undone_by(said)[1]
+            return tuple(one for end in _undone_by(said)[1] for one in spellings(end))
+
+
+def _standard(words: str) -> str:
+    return " ".join(standard_form(words.split()))
 
 
 def _undone_by(words: Sequence[str]) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Whom a command concerns, and the commands that undo it; of one that hurts nobody, none."""
     match words:
         case ["kill", who]:
-            return (who,), (f"revive {who}",)
-        case ["freeze" | "freeze-node", who]:
-            return (who,), (f"thaw {who}",)
+            return (who,), (f"restart {who}",)
+        case ["pause" | "pause-agent", who]:
+            return (who,), (f"unpause {who}",)
         case ["stop-node", node]:
             return (node,), (f"start-node {node}",)
         case ["evict", node]:
             return (node,), (f"add {node}",)
-        case ["blind" | "mute" | "deafen" as how, node]:
+        case [how, node] if how in NAMED_CUTS:
             return (node,), (f"heal {how} {node}",)
         case ["redirect", volume]:
             return (volume,), (f"direct {volume}",)
         case ["witness", "down"]:
             return ("witness",), ("witness up",)
-        case ["cut" | "cut-off" | "split", *groups]:
+        case ["cut" | "isolate" | "partition", *groups]:
             names = " ".join(groups)
-            return tuple(",".join(groups).split(",")), (f"heal {names}", f"join {names}")
+            return tuple(",".join(groups).split(",")), (f"heal {names}",)
     return (), ()

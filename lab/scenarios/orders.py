@@ -27,6 +27,7 @@ from coordinator.requests import (
     StopNode,
     StopVm,
 )
+from lab.scenarios.aliases import standard_form
 from protocol.names import (
     AttemptId,
     NodeName,
@@ -71,6 +72,7 @@ class Stage:
 
 def order_of(words: Sequence[str], stage: Stage) -> Request | None:
     """What an operator asks for with these words; None if they are no order to the cluster."""
+    words = standard_form(words)
     match words:
         case ["vm", vm, "on", node]:
             return CreateVm(VmName(vm), stage.spec_of(VmName(vm)), NodeName(node), start=True)
@@ -113,6 +115,6 @@ def _vote_order(words: Sequence[str], stage: Stage) -> Request | None:
             return StartNode(NodeName(node))
         case ["evict", node]:
             return EvictNode(NodeName(node))
-        case ["force", node]:
+        case ["force-quorum", node]:
             return ForceQuorum((NodeName(node),), oath=True)
     return None

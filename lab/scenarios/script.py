@@ -1,7 +1,7 @@
 """Scripts of scenarios: docs/reference/scenarios.md has the language.
 
-`lab.scenarios.simulated.runner` plays a script in simulated time, `lab.scenarios.live.runner` on real
-processes.
+`lab.scenarios.simulated.runner` plays a script in simulated time, `lab.scenarios.live.runner` on
+real processes.
 """
 
 import re
@@ -9,12 +9,13 @@ import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from lab.scenarios.aliases import standard_form, standard_setting
 from lab.scenarios.expectations import Expectation, read_expectation
 from lab.scenarios.triggers import Trigger, read_trigger
 from protocol.names import Step, VolumeName
 
 STEPS = {step.value: step for step in Step}
-MADE_OF = ("nodes", "volumes", "mode", "home", "grace", "personality", "weather", "seed")
+MADE_OF = ("nodes", "volumes", "mode", "coordinator-host", "grace", "personality", "noise", "seed")
 
 WHEN = re.compile(r"""((?:[^":]|"[^"]*")+): *(.+)""")
 """Conditions, and behind a colon what is done."""
@@ -38,6 +39,11 @@ class Line:
     words: str
     number: int = 1
     """Of the file's lines."""
+
+    @property
+    def command(self) -> list[str]:
+        """The words in standard form, whichever aliases the script uses."""
+        return standard_form(self.words.split())
 
     @property
     def repeats(self) -> bool:
@@ -106,17 +112,17 @@ class Script:
 
     def has(self, *words: str) -> bool:
         """Whether a line begins with these words."""
-        return any(tuple(line.words.split()[: len(words)]) == words for line in self.lines)
+        return any(tuple(line.command[: len(words)]) == words for line in self.lines)
 
     @property
     def spares(self) -> tuple[str, ...]:
         """Who joins, and was not there from the beginning."""
-        added = [line.words.removeprefix("add ") for line in self.lines if _adds(line)]
+        added = [" ".join(line.command[1:]) for line in self.lines if _adds(line)]
         return tuple(node for node in dict.fromkeys(added) if node not in self.nodes)
 
 
 def _adds(line: Line) -> bool:
-    return line.words.startswith("add ")
+    return line.command[0] == "add"
 
 
 def parse(text: str) -> Script:
@@ -139,7 +145,7 @@ def parse(text: str) -> Script:
                     said = _pairs(rest)
                     made_of.update(said)
                     said_at.update(dict.fromkeys(said, number))
-                case "anywhere", rest:
+                case "any-node" | "anywhere", rest:
                     anywhere.update(rest.split())
                 case "expect", rest:
                     expected.append(read_expectation(_words(rest), rest, number))
@@ -163,7 +169,7 @@ def _pairs(rest: str) -> dict[str, str]:
     words = rest.split()
     if len(words) % 2:
         raise ValueError(f"'with {rest}' lacks a value: each word has one, as in nodes 3")
-    said = dict(zip(words[::2], words[1::2], strict=True))
+    said = dict(map(standard_setting, words[::2], words[1::2]))
     if unknown := sorted(said.keys() - set(MADE_OF)):
         raise ValueError(f"a lab is not made of {', '.join(unknown)}")
     return said

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
 from lab.faults.clock_control import CLOCK_RATES
+from lab.scenarios.aliases import NAMED_CUTS, OLD_VERBS, SHORTHANDS, SYNONYMS, standard_form
 from lab.scenarios.condition_checks import impossible
 from lab.scenarios.script import Line, Mistake, Script
 from lab.scenarios.triggers import Trigger
@@ -14,6 +15,7 @@ from lab.topology.parts import WITNESS_OF
 from lab.topology.san import SAN
 from lab.topology.words import check_name
 from protocol.names import Personality, QuorumMode
+from protocol.suggestions import nearest
 
 NODES_MAX, VOLUMES_MAX = 16, 8
 LASTS_S_MAX = 3600.0
@@ -21,23 +23,24 @@ HOSTS_OF_COORDINATORS = ("c1", "c2")
 COORDINATOR = "coordinator"
 MODES = tuple(mode.value for mode in QuorumMode)
 PERSONALITIES = tuple(one.value for one in Personality)
-WEATHERS = ("calm", "rough")
+NOISE = ("off", "on")
 
 COMMANDS = (
     *("vm NEW on NODE", "start VM", "stop VM", "save VM", "kill-guest VM", "migrate VM to NODE"),
     "cancel",
     *("add NODE", "drain NODE", "resume NODE", "stop-node NODE", "start-node NODE", "evict NODE"),
-    *("kill PROGRAM", "revive PROGRAM", "freeze PROGRAM", "thaw PROGRAM", "freeze-node NODE"),
-    *("rival coordinator", "storage-fails NODE", "blind NODE", "witness down", "witness up"),
-    *("cut HOST HOST", "cut-off NODE", "split HOSTS HOSTS", "split HOSTS HOSTS HOSTS"),
+    *("kill PROGRAM", "restart PROGRAM", "pause PROGRAM", "pause-agent PROGRAM", "unpause PROGRAM"),
+    *("takeover coordinator", "storage-fails NODE", "cut-witness NODE"),
+    *("witness down", "witness up"),
+    *("cut HOST HOST", "isolate NODE", "partition HOSTS HOSTS", "partition HOSTS HOSTS HOSTS"),
     *("move VOLUME to NODE", "redirect VOLUME", "direct VOLUME"),
-    *("mute NODE", "deafen NODE", "heal CUT", "heal CUT CUT", "heal CUT CUT CUT", "join CUT"),
-    *("quorum MODE", "weight NODE NUMBER", "set NAME=NUMBER", "force NODE", "look"),
+    *("drop-outbound NODE", "drop-inbound NODE", "heal CUT", "heal CUT CUT", "heal CUT CUT CUT"),
+    *("quorum MODE", "weight NODE NUMBER", "set NAME=NUMBER", "force-quorum NODE", "sync"),
     "clock NODE RATE",
 )
 """Words in capitals stand for others."""
 
-UNDONE = {"revive": ("kill",), "thaw": ("freeze", "freeze-node")}
+UNDONE = {"restart": ("kill",), "unpause": ("pause", "pause-agent")}
 """What must have been done before."""
 
 
@@ -97,7 +100,7 @@ def _of_lab(script: Script) -> Iterator[tuple[str, str]]:
     if not volumes.isdecimal() or int(volumes) > VOLUMES_MAX:
         yield "volumes", f"a lab has up to {VOLUMES_MAX} shared volumes, not {volumes}"
         return
-    for key, words in (("mode", MODES), ("personality", PERSONALITIES), ("weather", WEATHERS)):
+    for key, words in (("mode", MODES), ("personality", PERSONALITIES), ("noise", NOISE)):
         if key in made_of and made_of[key] not in words:
             yield key, f"{made_of[key]!r} is no {key}: {did_you_mean(made_of[key], words)}"
     if not made_of.get("grace", "1").replace(".", "", 1).isdecimal():
@@ -105,8 +108,8 @@ def _of_lab(script: Script) -> Iterator[tuple[str, str]]:
     if not made_of.get("seed", "0").isdecimal():
         yield "seed", f"a seed is a whole number, not {made_of['seed']!r}"
     homes = (*script.nodes, *HOSTS_OF_COORDINATORS)
-    if (home := made_of.get("home", homes[0])) not in homes:
-        yield "home", f"a coordinator has no home {home!r}: {did_you_mean(home, homes)}"
+    if (home := made_of.get("coordinator-host", homes[0])) not in homes:
+        yield "coordinator-host", f"a coordinator has no home {home!r}: {did_you_mean(home, homes)}"
 
 
 def _of_moment(line: Line, scene: _Scene) -> Iterator[str]:
@@ -122,12 +125,14 @@ def _of_moment(line: Line, scene: _Scene) -> Iterator[str]:
 
 
 def _of_command(command: str, scene: _Scene) -> Iterator[str]:
-    words = command.split()
-    forms = [form.split() for form in COMMANDS]
+    words = standard_form(command.split())
+    forms = [form.split() for form in (*COMMANDS, *SHORTHANDS)]
     meant = [form for form in forms if form[0] == words[0]]
     form = next((form for form in meant if _fits(form, words)), None)
     if not meant:
-        near = did_you_mean(words[0], dict.fromkeys(form[0] for form in forms))
+        verbs = dict.fromkeys(form[0] for form in forms)
+        typo = nearest(words[0], [*verbs, *SYNONYMS, *OLD_VERBS])
+        near = did_you_mean(words[0], [typo] if typo else verbs)
         yield f"no such command: {command}: {near}"
     elif form is None:
         right = " or ".join(" ".join(form) for form in meant)
@@ -172,19 +177,19 @@ def _of_course(words: Sequence[str], scene: _Scene) -> Iterator[str]:
                 yield str(exc)
         case ["quorum", mode]:
             scene.has_witness = mode in WITNESS_OF
-        case ["witness" | "blind", _] if not scene.has_witness:
+        case ["witness" | "cut-witness", _] if not scene.has_witness:
             yield f"there is no witness: begin with one, as by 'mode {QuorumMode.DISK_ONLY.value}'"
         case ["cut", one, other] if SAN in (one, other) and (
             one not in (*scene.script.nodes, *scene.script.spares)
         ):
             yield f"only nodes have ways to the {SAN}: write 'cut NODE {SAN}'"
-        case ["blind" | "mute" | "deafen", _]:
+        case [verb, _] if verb in NAMED_CUTS:
             scene.cuts.add(tuple(words))
-        case ["cut" | "cut-off" | "split", *names]:
+        case ["cut" | "isolate" | "partition", *names]:
             scene.cuts.add(tuple(names))
-        case ["heal" | "join", *names] if tuple(names) not in scene.cuts:
+        case ["heal", *names] if tuple(names) not in scene.cuts:
             yield "nothing was cut by these names before"
-        case ["kill" | "freeze" | "freeze-node" as how, who]:
+        case ["kill" | "pause" | "pause-agent" as how, who]:
             scene.hurt[who] = how
-        case ["revive" | "thaw" as how, who] if scene.hurt.pop(who, "") not in UNDONE[how]:
+        case ["restart" | "unpause" as how, who] if scene.hurt.pop(who, "") not in UNDONE[how]:
             yield f"no line before has a {' or '.join(UNDONE[how])} that this undoes"

@@ -11,8 +11,10 @@ from lab.faults.interface import struck
 from lab.faults.live import made
 from lab.faults.roles import victims
 from lab.home import Home
+from lab.netns import records
+from lab.wires import faults as network_faults
 
-STRIKES = ("fast-clock", "restless-clock", "starve", "sleep", "deaf-readers")
+STRIKES = ("fast-clock", "oscillating-clock", "starve-cpu", "pause-agent", "stalled-readers")
 """None of them lasts as long as a lease, or hurts whoever has one."""
 
 
@@ -34,6 +36,20 @@ async def test_faults_by_name_strike_heal_and_remove_nobody(
         assert owner == "node2"
         assert (await cluster.vm("sql01"))["node"] == "node2"
         assert [event["id"] for event in await cluster.events() if event["id"] == 1135] == []
+
+
+async def test_drop_faults_cut_one_direction_and_restore_earlier_faults(tmp_path: Path) -> None:
+    topology = topology_of(2, threshold=8, more="relay: true\n")
+    async with running(topology, Home(tmp_path / "home")) as cluster:
+        lab = cluster.lab
+        lossy = network_faults.wanted(lab, "node2", way="out", share=0.01)
+        network_faults.cut(lab, lossy)
+        for name, way in (("drop-outbound", "out"), ("drop-inbound", "in"), ("isolate", "both")):
+            async with struck(made(lab, name, "node2")) as fault:
+                assert await fault.verify()
+                assert {cut.way for cut in records.cuts(lab.state_dir) if cut.share == 1} == {way}
+
+            assert records.cuts(lab.state_dir) == lossy
 
 
 async def victim(cluster: Cluster, role: str) -> str:

@@ -19,16 +19,17 @@ from lab.home import read_record
 from lab.netns.cuts import Cut
 from lab.process.procfs import send
 from lab.recording import worker_probe
+from lab.scenarios.aliases import standard_form
 from lab.scenarios.live.lab import WITNESS
 from lab.topology.san import SAN
 from lab.wires import faults as network_faults
 
 DEEDS = {
     "kill": "kill",
-    "revive": "restart",
-    "freeze": "pause",
-    "freeze-node": "pause",
-    "thaw": "resume",
+    "restart": "restart",
+    "pause": "pause",
+    "pause-agent": "pause",
+    "unpause": "resume",
 }
 """What a script's words about programs are called by those who do them."""
 
@@ -55,12 +56,12 @@ class LiveFaults:
 
     async def do(self, words: Sequence[str]) -> None:
         """Carry out a command that is no order to the cluster; ValueError if there is none such."""
-        match words:
-            case ["look"]:
+        match standard_form(words):
+            case ["sync"]:
                 pass  # whoever does a line has looked before
             case [how, "coordinator"]:
                 await self._coordinator(how)
-            case ["kill" | "revive" | "freeze" | "freeze-node" | "thaw" as how, node]:
+            case [how, node] if how in DEEDS:
                 await self._program(how, node)
             case ["kill-guest", vm]:
                 await self._kill_guest(vm)
@@ -70,31 +71,31 @@ class LiveFaults:
                 self._block_storage(node)
             case ["witness", "down" | "up" as how]:
                 await self._witness(is_down=how == "down")
-            case ["blind", node]:
+            case ["cut-witness", node]:
                 await san_admin.cut(self.cluster.lab, node)
-            case ["heal", "blind", node]:
+            case ["heal", "cut-witness", node]:
                 await san_admin.heal(self.cluster.lab, node)
             case ["cut", node, "san"]:
                 await san_admin.cut(self.cluster.lab, node)
-            case ["heal" | "join", node, "san"]:
+            case ["heal", node, "san"]:
                 await san_admin.heal(self.cluster.lab, node)
             case ["cut", one, other]:
                 self._cut((one, other), [one], [other])
-            case ["cut-off", node] if self.cluster.lab.fabric == COMPOSE:
+            case ["isolate", node] if self.cluster.lab.fabric == COMPOSE:
                 await container_faults.unplug(self.cluster.lab, node)
                 self._unplugged.add(node)
-            case ["heal" | "join", node] if node in self._unplugged:
+            case ["heal", node] if node in self._unplugged:
                 await container_faults.plug(self.cluster.lab, node)
                 self._unplugged.remove(node)
-            case ["cut-off", node]:
+            case ["isolate", node]:
                 self._begin((node,), network_faults.wanted(self.cluster.lab, self._host(node)))
-            case ["mute" | "deafen" as how, node]:
-                way = "out" if how == "mute" else "in"
+            case ["drop-outbound" | "drop-inbound" as how, node]:
+                way = "out" if how == "drop-outbound" else "in"
                 wires = network_faults.wanted(self.cluster.lab, self._host(node), way=way)
                 self._begin((how, node), wires)
-            case ["split", *groups]:
+            case ["partition", *groups]:
                 self._cut(tuple(groups), *(group.split(",") for group in groups))
-            case ["heal" | "join", *names]:
+            case ["heal", *names]:
                 cuts = self._cuts.pop(tuple(names), ())  # its moment may not have come
                 network_faults.heal(self.cluster.lab, cuts)
             case _:
@@ -104,30 +105,30 @@ class LiveFaults:
 
     async def _program(self, how: str, target: str) -> None:
         lab, loop = self.cluster.lab, asyncio.get_running_loop()
-        if how == "thaw" and target in self._asleep_since_s:
+        if how == "unpause" and target in self._asleep_since_s:
             await asyncio.sleep(self._asleep_since_s.pop(target) + NAP_S - loop.time())
-        await deeds_on(lab)[DEEDS[how]](lab, target, how == "freeze")
-        if how in ("freeze", "freeze-node"):
+        await deeds_on(lab)[DEEDS[how]](lab, target, how == "pause-agent")
+        if how in ("pause", "pause-agent"):
             self._asleep_since_s[target] = loop.time()
-        if how == "revive":
+        if how == "restart":
             self.cluster.lab = read_record(lab.state_dir) or lab
 
     @contextlib.asynccontextmanager
     async def leader_held(self) -> AsyncIterator[None]:
         """Inside, the coordinator sleeps; what is done to it there stays done."""
         self._held = await process_ops.named(self.cluster.lab, COORDINATOR)
-        await self._program("freeze", self._held)
+        await self._program("pause", self._held)
         try:
             yield
         finally:
             if self._held:
-                await self._program("thaw", self._held)
+                await self._program("unpause", self._held)
                 self._held = ""
 
     async def _coordinator(self, how: str) -> None:
-        if how == "rival":
+        if how == "takeover":
             await self._follow_rival()
-        elif how in ("kill", "freeze"):
+        elif how in ("kill", "pause", "pause-agent"):
             self._hurt = self._held or await process_ops.named(self.cluster.lab, COORDINATOR)
             self._held = ""
             await self._program(how, self._hurt)
@@ -138,7 +139,7 @@ class LiveFaults:
         """Another one leads as soon as the store's lease of the one that was hurt is over."""
         found = await led_by(self.cluster.lab, self._patience_s)
         if found.name == self._hurt:
-            raise LabError(f"{found.name} still leads: freeze or kill it before it has a rival")
+            raise LabError(f"{found.name} still leads: pause or kill it before a takeover")
         self.cluster.api = Client(found.ready["api"], patience_s=self.cluster.api.patience_s)
 
     async def _kill_guest(self, vm: str) -> None:
@@ -171,7 +172,7 @@ class LiveFaults:
     async def _witness(self, *, is_down: bool) -> None:
         """Nobody finds a folder while it has another name; a san that sleeps says nothing."""
         if self.cluster.lab.sans:
-            await self._program("freeze" if is_down else "thaw", SAN)
+            await self._program("pause" if is_down else "unpause", SAN)
             return
         path = self.cluster.lab.witness_path(WITNESS)
         away = path.with_name(f"{path.name} that is down")

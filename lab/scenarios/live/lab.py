@@ -26,12 +26,12 @@ LUN = f"{{name: {WITNESS}, size: 16MiB}}"
 VOLUME_LUN = "{{name: data{}, size: 512MiB, use: volume}}"
 
 ONLY_SIMULATED = {
-    "home": "the coordinator of a real lab has NICs of its own",
-    "weather": "the networks and clocks of a real lab are what they are",
+    "coordinator-host": "the coordinator of a real lab has NICs of its own",
+    "noise": "the networks and clocks of a real lab are what they are",
 }
 """What a lab cannot be made of, and why."""
 
-CUTS = ("cut", "cut-off", "split", "mute", "deafen")
+CUTS = ("cut", "isolate", "partition", "drop-outbound", "drop-inbound")
 
 CALM = VmSpec(16 * MIB, parse_workload("wave:rate=20MB/s"), Fill.RANDOM, 7)
 BUSY = VmSpec(16 * MIB, parse_workload("sweep:rate=100MB/s"), Fill.RANDOM, 7)
@@ -74,8 +74,8 @@ def why_not(script: Script) -> Mistake | None:
 
 def _why_not(line: Line, script: Script) -> str:
     has_lun = kind_of_witness(script) == "disk" and not script.has("quorum")
-    if line.words.startswith("blind ") and not has_lun:
-        return "blind: only from a disk can one node be kept, with a mode that stays the same"
+    if line.command[0] == "cut-witness" and not has_lun:
+        return f"{line.words}: needs a disk witness and a quorum mode that does not change"
     match line.when:
         case Step() as step if step not in SEEN:
             return f"{step.value}: too brief for anybody to meet; S4, S5, S6, S9 and S11 are not"
@@ -93,12 +93,12 @@ def why_not_in_containers(script: Script) -> Mistake | None:
     """What in this script other real labs can play, and none of containers, if anything."""
     cut_off = set[str]()
     for line in script.lines:
-        match line.words.split():
-            case ["cut-off", node]:
+        match line.command:
+            case ["isolate", node]:
                 cut_off.add(node)
-            case ["heal" | "join", node]:
+            case ["heal", node]:
                 cut_off.discard(node)
-            case ["revive", node] if node in cut_off:
+            case ["restart", node] if node in cut_off:
                 why = f"{node} is cut off, and a container starts with no address then: heal it"
                 return Mistake(line.number, why)
     return None
@@ -132,9 +132,9 @@ def topology_for(
         f"quorum: {{mode: {mode}{witness}}}",
         f"relay: {'true' if any(map(script.has, CUTS)) else 'false'}",
     ]
-    more += [RIVALS] if script.has("rival") else []
+    more += [RIVALS] if script.has("takeover") else []
     luns = [VOLUME_LUN.format(number) for number, _ in enumerate(script.volumes, 1)]
-    luns += [LUN] if script.has("blind") else []
+    luns += [LUN] if script.has("cut-witness") else []
     more += [f"san: {{luns: [{', '.join(luns)}]}}"] if luns else []
     return topology_of(
         len(script.nodes) + len(script.spares),

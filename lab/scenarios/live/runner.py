@@ -163,7 +163,7 @@ class LiveStory:
         await doing
 
     async def _do(self, line: Line) -> None:
-        words = line.words.split()
+        words = line.command
         newest = partial(AttemptId, self.moments.newest)
         script = self.script
         usual = (guest_for(script), self._witness_of, newest, travel_for(script))
@@ -206,8 +206,8 @@ def moments(lines: Sequence[Line]) -> Iterator[tuple[int, list[Line]]]:
         number, line = numbered
         if isinstance(line.when, Step):
             return line.when, ""
-        how = line.words.split()[0]
-        return line.when, how if how in ("kill", "revive") else number
+        how = line.command[0]
+        return line.when, how if how in ("kill", "restart") else number
 
     for _, group in itertools.groupby(enumerate(lines), moment):
         together = list(group)

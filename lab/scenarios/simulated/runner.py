@@ -21,7 +21,14 @@ from lab.scenarios.simulated.recorder import Recorder
 from lab.scenarios.standing import END, Rows, Standing, places
 from lab.scenarios.triggers import Trigger, Watch, chance_of
 from lab.simulation.cluster import WITNESS_OF, Setting, SimCluster
-from lab.simulation.faults.catalog import Cut, cut_between, cut_off, deafen, mute, other_than
+from lab.simulation.faults.catalog import (
+    Cut,
+    cut_between,
+    cut_off,
+    drop_inbound,
+    drop_outbound,
+    other_than,
+)
 from lab.simulation.guest import SimWorker
 from lab.simulation.net import Weather
 from lab.simulation.operators import wave_vm
@@ -212,9 +219,10 @@ class Story:
         self._say(f"# {line.words}")
         self._recorder.note(line.words)
         self.done.append(line)
-        self._deed(line.words.split())()
+        self._deed(line)()
 
-    def _deed(self, words: list[str]) -> Callable[[], Any]:
+    def _deed(self, line: Line) -> Callable[[], Any]:
+        words = line.command
         order, machines = order_of(words, self._stage), self.cluster.machines
         if order is not None:
             return partial(self._ask, order)
@@ -225,11 +233,11 @@ class Story:
                 return self._san_deed(how)
             case ["kill", node]:
                 return machines[NodeName(node)].kill
-            case ["revive", node]:
+            case ["restart", node]:
                 return machines[NodeName(node)].start
-            case ["freeze" | "freeze-node" as how, node]:
-                return partial(machines[NodeName(node)].freeze, how == "freeze-node")
-            case ["thaw", node]:
+            case ["pause" | "pause-agent" as how, node]:
+                return partial(machines[NodeName(node)].freeze, how == "pause")
+            case ["unpause", node]:
                 return machines[NodeName(node)].thaw
             case ["clock", node, rate]:
                 return partial(machines[NodeName(node)].clock.turn, float(rate))
@@ -237,11 +245,11 @@ class Story:
                 return partial(setattr, machines[NodeName(node)], "fails_storage", 1)
             case ["kill-guest", vm]:
                 return partial(self._kill_guest, VmName(vm))
-            case ["look"]:
+            case ["sync"]:
                 return _nothing
             case ["witness", "down" | "up" as how]:
                 return partial(self._witness_deed, is_down=how == "down")
-        return self._network_deed(words)
+        return self._network_deed(line)
 
     def _ask(self, order: Request) -> None:
         match order:
@@ -270,14 +278,14 @@ class Story:
         match how:
             case "kill":
                 return place.kill
-            case "revive":
+            case "restart":
                 return place.start
-            case "freeze":
+            case "pause" | "pause-agent":
                 self._frozen = place.name
                 return place.freeze
-            case "thaw":
+            case "unpause":
                 return self.cluster.coordinators[self._frozen or place.name].thaw
-            case "rival":
+            case "takeover":
                 return self.cluster.coordinators[other_than(place.name)].start
         raise ValueError(f"no such command: {how} coordinator")
 
@@ -290,41 +298,48 @@ class Story:
         match how:
             case "kill":
                 return self._san.crash
-            case "revive":
+            case "restart":
                 return self._san.restart
-            case "freeze":
+            case "pause" | "pause-agent":
                 return self._san.freeze
-            case "thaw":
+            case "unpause":
                 return self._san.thaw
         raise ValueError(f"no such command: {how} san")
 
-    def _network_deed(self, words: list[str]) -> Callable[[], Any]:
-        match words:
-            case ["split", *groups]:
+    def _network_deed(self, line: Line) -> Callable[[], Any]:
+        match line.command:
+            case ["partition", *groups]:
                 pairs = sorted(apart(*(group.split(",") for group in groups)))
                 ways = tuple((net, *pair) for net in self.cluster.networks for pair in pairs)
-                return self._new_cut(tuple(groups), Cut(self.cluster, ways)).begin
-            case ["blind", node]:
-                return self._new_cut(("blind", node), Cut(self.cluster, (way_to(node),))).begin
-            case ["mute" | "deafen" as how, node]:
-                cut = (mute if how == "mute" else deafen)(self.cluster, NodeName(node))
-                return self._new_cut((how, node), cut).begin
+                return self._new_cut(line, tuple(groups), Cut(self.cluster, ways)).begin
+            case ["cut-witness", node]:
+                return self._new_cut(
+                    line, ("cut-witness", node), Cut(self.cluster, (way_to(node),))
+                ).begin
+            case ["drop-outbound" | "drop-inbound" as how, node]:
+                cut = (drop_outbound if how == "drop-outbound" else drop_inbound)(
+                    self.cluster, NodeName(node)
+                )
+                return self._new_cut(line, (how, node), cut).begin
             case ["cut", node, "san"]:
                 return partial(self._san.cut, node)
-            case ["heal" | "join", node, "san"]:
+            case ["heal", node, "san"]:
                 return partial(self._san.heal, node)
             case ["cut", one, other]:
-                return self._new_cut((one, other), cut_between(self.cluster, one, other)).begin
-            case ["cut-off", node]:
-                return self._new_cut((node,), cut_off(self.cluster, NodeName(node))).begin
-            case ["heal" | "join", *names]:
+                return self._new_cut(
+                    line, (one, other), cut_between(self.cluster, one, other)
+                ).begin
+            case ["isolate", node]:
+                return self._new_cut(line, (node,), cut_off(self.cluster, NodeName(node))).begin
+            case ["heal", *names]:
                 if tuple(names) not in self._open_cuts:
                     return _nothing  # its moment has not come
                 return self._open_cuts.pop(tuple(names)).end
-        raise ValueError(f"no such command: {' '.join(words)}")
+        raise ValueError(f"no such command: {line.words}")
 
-    def _new_cut(self, names: tuple[str, ...], cut: Cut) -> Cut:
-        self._cuts[names] = self._open_cuts[names] = cut
+    def _new_cut(self, line: Line, names: tuple[str, ...], cut: Cut) -> Cut:
+        as_written = tuple(line.words.split()[-len(names) :])
+        self._cuts[as_written] = self._open_cuts[names] = cut
         return cut
 
 
@@ -355,7 +370,7 @@ def _rough(seed: int, hosts: int) -> Setting:
 def _setting(told: Script, seed: int, is_coded: bool) -> Setting:
     made_of = told.made_of
     hosts = len(told.nodes) + len(told.spares) + len(Setting().homes)
-    calm = _rough(seed, hosts) if made_of.get("weather") == "rough" else Setting()
+    calm = _rough(seed, hosts) if made_of.get("noise") == "on" else Setting()
     usual = replace(calm.timing, grace_s=float(made_of.get("grace", Timing().grace_s)))
     return replace(
         calm,
@@ -365,6 +380,6 @@ def _setting(told: Script, seed: int, is_coded: bool) -> Setting:
         mode=QuorumMode(made_of.get("mode", calm.mode.value)),
         personality=Personality(made_of.get("personality", calm.personality.value)),
         luns=len(told.volumes),
-        homes=(made_of.get("home", calm.homes[0]), calm.homes[1]),
+        homes=(made_of.get("coordinator-host", calm.homes[0]), calm.homes[1]),
         timing=replace(usual, drift_rate=CLOCK_DRIFT) if told.has("clock") else usual,
     )

@@ -298,12 +298,12 @@ def cut_between(cluster: SimCluster, one: str, other: str) -> Cut:
     return Cut(cluster, (*ways_of(cluster, [one], [other]), *ways_of(cluster, [other], [one])))
 
 
-def mute(cluster: SimCluster, node: NodeName) -> Cut:
+def drop_outbound(cluster: SimCluster, node: NodeName) -> Cut:
     """The node hears everybody, and nobody hears it."""
     return Cut(cluster, ways_of(cluster, [node], cluster.hosts))
 
 
-def deafen(cluster: SimCluster, node: NodeName) -> Cut:
+def drop_inbound(cluster: SimCluster, node: NodeName) -> Cut:
     """Everybody hears the node, and it hears nobody."""
     return Cut(cluster, ways_of(cluster, cluster.hosts, [node]))
 
@@ -319,43 +319,44 @@ def cut_witness(cluster: SimCluster, node: NodeName) -> Cut:
 
 
 NODE_FAULTS: dict[str, Callable[[SimCluster, NodeName], Fault]] = {
-    "kill agent": KillAgent,
-    "turn clock": TurnClock,
-    "freeze agent": lambda cluster, node: Freeze(cluster, node, with_workers=False),
-    "freeze node": lambda cluster, node: Freeze(cluster, node, with_workers=True),
-    "kill frozen": lambda cluster, node: KillFrozen(cluster, node, with_workers=False),
-    "orphans sleep": lambda cluster, node: KillFrozen(cluster, node, with_workers=True),
-    "lose state": LoseState,
-    "lose worker": LoseWorker,
-    "cut off": cut_off,
-    "mute": mute,
-    "deafen": deafen,
-    "cut control": cut_from_coordinators,
-    "storage fails": StorageFails,
-    "cut witness": cut_witness,
+    "kill": KillAgent,
+    "clock": TurnClock,
+    "pause-agent": lambda cluster, node: Freeze(cluster, node, with_workers=False),
+    "pause": lambda cluster, node: Freeze(cluster, node, with_workers=True),
+    "kill-paused-agent": lambda cluster, node: KillFrozen(cluster, node, with_workers=False),
+    "kill-paused-node": lambda cluster, node: KillFrozen(cluster, node, with_workers=True),
+    "wipe-state": LoseState,
+    "kill-guest": LoseWorker,
+    "isolate": cut_off,
+    "drop-outbound": drop_outbound,
+    "drop-inbound": drop_inbound,
+    "cut-coordinator": cut_from_coordinators,
+    "storage-fails": StorageFails,
+    "cut-witness": cut_witness,
     "evict": evict,
-    "stop node": stop_node,
+    "stop-node": stop_node,
 }
 """Faults of one node."""
 
 LAB_FAULTS: dict[str, Callable[[SimCluster], Fault]] = {
-    "kill leader": KillCoordinator,
-    "pause leader": lambda cluster: PauseCoordinator(cluster, rival=False),
-    "pause, rival": lambda cluster: PauseCoordinator(cluster, rival=True),
-    "rival": Rival,
-    "set wall clock": SetWallClock,
-    "store outage": StoreOutage,
-    "sly store": SlyStore,
-    "storm": Storm,
-    "join": Join,
-    "witness down": WitnessDown,
-    "sly witness": SlyWitness,
-    "new quorum": new_quorum,
-    "new weight": new_weight,
+    "kill-coordinator": KillCoordinator,
+    "pause-coordinator": lambda cluster: PauseCoordinator(cluster, rival=False),
+    "pause-and-takeover": lambda cluster: PauseCoordinator(cluster, rival=True),
+    "takeover": Rival,
+    "step-wall-clock": SetWallClock,
+    "store-outage": StoreOutage,
+    "faulty-store": SlyStore,
+    "faulty-network": Storm,
+    "add-node": Join,
+    "witness-down": WitnessDown,
+    "faulty-witness": SlyWitness,
+    "set-quorum": new_quorum,
+    "set-weight": new_weight,
 }
 """Faults of what all share."""
 
-ATTEMPT_FAULTS = ("cut pair", "cancel")
+ATTEMPT_FAULTS = ("cut", "cancel")
 """Faults that need a migration to hurt."""
 
 FAULTS = (*NODE_FAULTS, *LAB_FAULTS, *ATTEMPT_FAULTS)
+"""Names from `lab.faults.catalog`. Seeds draw by position, so the order must not change."""

@@ -63,7 +63,7 @@ def setting_of(seed: int, aim: "Cell | None" = None) -> Setting:
     names = [
         f"node{number}" for number in range(1, min(most, count + random.choice([0, 0, 1, 2])) + 1)
     ]
-    if aim is not None and aim[0] == "join":
+    if aim is not None and aim[0] == "add-node":
         names = [f"node{number}" for number in range(1, count + 3)]
     rates = tuple(1.0 + random.uniform(-RATE_OFF_MAX, RATE_OFF_MAX) for _ in range(len(names) + 2))
     at_home = random.random() < 0.4
@@ -121,7 +121,7 @@ CELLS: tuple[Cell, ...] = tuple(
     (fault, step)
     for fault in FAULTS
     for step in list(Step)[1:]
-    if fault != "storage fails" or step in (Step.RESERVE, Step.ROUND)
+    if fault != "storage-fails" or step in (Step.RESERVE, Step.ROUND)
 )
 """All that can meet; storage fails at S10 if it was told so before."""
 
@@ -193,7 +193,7 @@ class Chaos:
         if (aimed := self._aimed_plan()) is not None:
             return aimed
         name = random.choice(FAULTS)
-        if name == "storage fails":
+        if name == "storage-fails":
             return Plan(name, "target", 20.0, random.choice([Step.RESERVE, Step.ROUND]))
         low, high = random.choice(DISTRIBUTION_OF_LENGTHS_S)
         needs_step = name in ATTEMPT_FAULTS or random.random() < 0.7
@@ -215,7 +215,7 @@ class Chaos:
         role = self.random.choice(["source", "target", "other"])
         return Plan(
             name,
-            "target" if name == "storage fails" else role,
+            "target" if name == "storage-fails" else role,
             self.random.uniform(low, high),
             step,
         )

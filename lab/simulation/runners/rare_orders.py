@@ -26,7 +26,7 @@ from lab.simulation.faults.catalog import (
     cut_between,
     cut_from_coordinators,
     cut_off,
-    mute,
+    drop_outbound,
     ways_of,
 )
 from lab.simulation.store import Fate
@@ -141,7 +141,7 @@ def answers_come_late(scene: Scene) -> Iterator[float]:
     late_s = scene.random.uniform(0.5, 0.95) * support_s
     cluster.net.longer_s.update(dict.fromkeys(ways, late_s))
     yield scene.random.uniform(15.0, 25.0)
-    scene.cut(mute(cluster, scene.node), cut_from_coordinators(cluster, scene.node))
+    scene.cut(drop_outbound(cluster, scene.node), cut_from_coordinators(cluster, scene.node))
     yield 50.0
     for way in ways:
         cluster.net.longer_s.pop(way)

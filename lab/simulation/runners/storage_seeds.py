@@ -27,7 +27,7 @@ from coordinator.requests import (
 )
 from lab.simulation.cluster import Setting, SimCluster, Watched, unwatched
 from lab.simulation.faults.catalog import Fault
-from lab.simulation.faults.storage import STORAGE_FAULTS
+from lab.simulation.faults.storage import DRAW_ORDER, STORAGE_FAULTS
 from lab.simulation.net import Weather
 from lab.simulation.runners.display import is_well, played, replayed, shown, verdict
 from lab.simulation.storage.san import BLOCK_BYTES
@@ -201,7 +201,7 @@ class StoragePlayer:
             return
         active = sum(not is_over[0] for _, _, is_over in self.struck)
         if active < ACTIVE_MAX:
-            name = self.random.choice(sorted(STORAGE_FAULTS))
+            name = self.random.choice(DRAW_ORDER)
             node = NodeName(self.random.choice(sorted(self.cluster.machines)))
             lasts_s = self.random.uniform(*self.random.choice(LENGTHS_S))
             fault = STORAGE_FAULTS[name](self.cluster, node)

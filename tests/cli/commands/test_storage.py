@@ -134,7 +134,10 @@ def test_words_that_are_off_ask_nothing(api: FakeApi, words: list[str], says: st
     assert api.asked == []
 
 
-@pytest.mark.parametrize("words", [["--oath", DISK_OATH], ["--oath", " Those nodes  are OFF. "]])
+@pytest.mark.parametrize(
+    "words",
+    [["--confirm", DISK_OATH], ["--oath", DISK_OATH], ["--oath", " Those nodes  are OFF. "]],
+)
 def test_a_disk_is_forced_for_whoever_swears(api: FakeApi, words: list[str]) -> None:
     api.say("POST /disks/Cluster Disk 1/force", (200, DISK))
 
@@ -145,7 +148,7 @@ def test_a_disk_is_forced_for_whoever_swears(api: FakeApi, words: list[str]) -> 
 @pytest.mark.parametrize(
     ("words", "types", "says"),
     [
-        ([], None, f'say --oath "{DISK_OATH}" if it is true'),
+        ([], None, f'say --confirm "{DISK_OATH}" if it is true'),
         ([], "yes", "nothing was done: the oath is"),
         (["--oath", "no other node runs"], None, "nothing was done: the oath is"),
     ],

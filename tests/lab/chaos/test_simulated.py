@@ -15,7 +15,7 @@ from lab.chaos.simulated import SimChaos, lived
 from lab.chaos.summary import figures, told
 from lab.scenarios.expectations import Verdict
 from lab.scenarios.playing import simulated
-from lab.simulation.runners.scenario import Story
+from lab.scenarios.simulated.runner import Story
 from tests import mutants
 
 LASTS_S = 120.0

@@ -1,17 +1,60 @@
-"""The table of faults that can be ordered by name."""
+"""The catalogue of faults and its backends agree."""
 
-from lab.faults.live import FAULTS
+import pytest
+
+from lab.faults.catalog import CATALOG, find
+from lab.faults.live import LIVE_FAULTS
 from lab.matrix.rows import HURTS
+from lab.scenarios.script import parse
+from lab.scenarios.script_checks import mistake
+
+SAMPLES = {"NODE": "node3", "PROGRAM": "node3", "VM": "sql01", "RATE": "1.01", "NUMBER": "0"}
+SAMPLES |= {"MODE": "NodeMajority"}
 
 
-def test_every_fault_says_what_happens_in_a_sentence_or_two() -> None:
-    off = [name for name, one in FAULTS.items() if not one.does.endswith(".")]
-
-    assert not off
-    assert len({one.does for one in FAULTS.values()}) == len(FAULTS)
+def test_every_fault_has_its_own_summary() -> None:
+    assert [name for name, one in CATALOG.items() if not one.summary.endswith(".")] == []
+    assert len({one.summary for one in CATALOG.values()}) == len(CATALOG)
 
 
-def test_what_is_said_to_be_simulated_is_a_row_of_the_matrix() -> None:
-    rows = {hurt.fault for hurt in HURTS.values()}
+def test_matrix_rows_are_the_faults_with_a_simulation_id() -> None:
+    ids = {name: one.simulation_id for name, one in CATALOG.items() if one.simulation_id}
 
-    assert {one.simulated for one in FAULTS.values() if one.simulated} <= rows
+    assert set(ids) == {row.fault for row in HURTS.values()}
+    assert len(set(ids.values())) == len(ids)
+
+
+def test_every_fault_has_a_backend_and_every_live_fault_is_listed() -> None:
+    assert set(LIVE_FAULTS) <= set(CATALOG)
+    assert {name for name, one in CATALOG.items() if not one.is_simulated} <= set(LIVE_FAULTS)
+
+
+@pytest.mark.parametrize(
+    ("alias", "name"),
+    [
+        ("sleep", "pause-agent"),
+        ("machine-sleep", "pause"),
+        ("starve", "starve-cpu"),
+        ("restless-clock", "oscillating-clock"),
+        ("lost-paths", "cut-san"),
+        ("san-sleep", "pause-san"),
+        ("no-witness", "witness-down"),
+        ("deaf-readers", "stalled-readers"),
+    ],
+)
+def test_old_names_resolve_to_live_faults(alias, name) -> None:
+    assert find(alias) is find(name) is CATALOG[name]
+    assert name in LIVE_FAULTS
+
+
+@pytest.mark.parametrize("name", [name for name, one in CATALOG.items() if one.script])
+def test_standard_name_is_a_script_command(name) -> None:
+    hosts = iter(["node1", "node2"])
+    words = [
+        next(hosts) if word.startswith("HOST") else SAMPLES.get(word, word)
+        for word in CATALOG[name].script.split()
+    ]
+    script = f"with volumes 1 mode NodeAndDiskMajority\n0 vm sql01 on node1\n5 {' '.join(words)}"
+
+    assert words[0] == name
+    assert mistake(parse(script)) is None

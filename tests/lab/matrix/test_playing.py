@@ -11,15 +11,20 @@ from lab.matrix.rows import HURTS
 from lab.simulation.faults.catalog import FAULTS
 from lab.simulation.faults.storage import STORAGE_FAULTS
 
-OF_NODES = ("kill agent, 9 s", "kill agent, 0.3 s", "freeze agent, 5 s", "cut off, 9 s")
-OF_LEADERS = ("kill leader, 9 s", "kill leader, 0.3 s", "pause leader, 5 s", "cut off, 9 s")
+OF_NODES = ("kill, 9 s", "kill, 0.3 s", "pause-agent, 5 s", "isolate, 9 s")
+OF_LEADERS = (
+    "kill-coordinator, 9 s",
+    "kill-coordinator, 0.3 s",
+    "pause-coordinator, 5 s",
+    "isolate, 9 s",
+)
 ALWAYS = (
     *(f"{actor}: {fault}" for actor in ("source", "target") for fault in OF_NODES),
     *(f"coordinator: {fault}" for fault in OF_LEADERS),
 )
 """Rows that are played here, at every step; `make sim` plays all, and judges a record of each."""
 
-JUDGED = "source: kill agent, 9 s"
+JUDGED = "source: kill, 9 s"
 
 
 def sample() -> list[Cell]:

@@ -13,6 +13,11 @@ LANGUAGE = Path(__file__).parents[3] / "docs/reference/scenarios.md"
     [
         ("5 dance node1", "no such command: dance node1"),
         ("5 thow node1", "did you mean 'thaw'"),
+        ("5 unpase node1", "did you mean 'unpause'"),
+        ("5 cut-san", "'cut-san' is not how it is said: cut-san NODE"),
+        ("5 mute node9", "'mute node9': there is no 'node9'"),
+        ("5 mute node1\n6 heal drop-inbound node1", "nothing was cut by these names"),
+        ("with noise loud\n5 cancel", "'loud' is no noise"),
         ("5 cut node1", "'cut node1' is not how it is said: cut HOST HOST"),
         ("5 kill node9", "there is no 'node9'"),
         ("5 split node1,node7 node2", "there is no 'node7'"),

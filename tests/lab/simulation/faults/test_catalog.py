@@ -33,7 +33,7 @@ def lab(mode: QuorumMode = QuorumMode.NODE_MAJORITY) -> SimCluster:
 @pytest.mark.parametrize("name", [*NODE_FAULTS, *LAB_FAULTS])
 def test_a_fault_takes_effect_and_heals(name: str) -> None:
     cluster = lab(QuorumMode.NODE_AND_DISK if "witness" in name else QuorumMode.NODE_MAJORITY)
-    target = name == "storage fails"
+    target = name == "storage-fails"
     if name == "evict":
         cluster.checker.expected.discard(TWO)
     fault = (
@@ -83,7 +83,7 @@ def test_every_fault_has_a_name_of_its_own() -> None:
 def test_a_node_whose_state_was_lost_comes_back_as_a_member() -> None:
     cluster = lab()
     machine = cluster.machines[ONE]
-    fault = NODE_FAULTS["lose state"](cluster, ONE)
+    fault = NODE_FAULTS["wipe-state"](cluster, ONE)
     home = machine.disk.cluster
 
     assert fault.begin()
@@ -97,7 +97,7 @@ def test_a_node_whose_state_was_lost_comes_back_as_a_member() -> None:
 
 def test_a_node_that_joins_changes_the_votes() -> None:
     cluster = lab()
-    fault = LAB_FAULTS["join"](cluster)
+    fault = LAB_FAULTS["add-node"](cluster)
 
     assert fault.begin()
     assert not fault.took_effect()
@@ -106,4 +106,4 @@ def test_a_node_that_joins_changes_the_votes() -> None:
     assert fault.took_effect()
     assert cluster.checker.view is not None
     assert len(cluster.checker.view["members"]) == 4
-    assert not LAB_FAULTS["join"](cluster).begin()
+    assert not LAB_FAULTS["add-node"](cluster).begin()

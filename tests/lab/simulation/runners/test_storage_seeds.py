@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.simulation.faults.storage import STORAGE_FAULTS, FreezeWriting
+from lab.simulation.faults.storage import DRAW_ORDER, STORAGE_FAULTS, FreezeWriting
 from lab.simulation.runners.storage_seeds import StoragePlayer, play
 from lab.simulation.storage import san
 from san.logical_unit import LogicalUnit
@@ -63,3 +63,7 @@ def _zombie_writes() -> str:
         return str(broken)
     assert fault.took_effect()
     return ""
+
+
+def test_seeds_draw_from_every_storage_fault() -> None:
+    assert sorted(DRAW_ORDER) == sorted(STORAGE_FAULTS)
