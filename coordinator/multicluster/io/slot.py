@@ -6,8 +6,7 @@ from typing import Protocol
 
 from coordinator.io.api.event_stream import Feed
 from coordinator.io.api.handlers.clusters import House
-from coordinator.io.api.handlers.routes import routes
-from coordinator.io.api.handlers.vms import Operations
+from coordinator.io.api.handlers.routes import Operations, routes
 from coordinator.io.driver import Driver, Occupant
 from coordinator.leadership.io.role import Seat
 from coordinator.multicluster.routing import Known

@@ -4,7 +4,8 @@ from http import HTTPStatus
 from typing import Any
 
 from coordinator.io.api.core_client import Asker, done
-from coordinator.io.api.route import Call, Reply
+from coordinator.io.api.route import Call, Reply, Route
+from coordinator.io.api.schemas import responses as answers
 from coordinator.io.api.schemas import settings
 from coordinator.requests import (
     FailResource,
@@ -18,6 +19,7 @@ from coordinator.requests import (
 from protocol.names import NodeName, VmName
 
 OK, ACCEPTED = HTTPStatus.OK, HTTPStatus.ACCEPTED
+ABSENT, REFUSED = HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT
 
 
 class GroupOperations:
@@ -94,4 +96,97 @@ def _pairs(body: settings.SettingsBody) -> tuple[tuple[str, Any], ...]:
     return tuple(
         (name, tuple(value) if isinstance(value, list) else value)
         for name, value in body.settings.items()
+    )
+
+
+def group_routes(do: GroupOperations) -> tuple[Route, ...]:
+    return (
+        Route("GET", "/groups", "groups", "All groups", list[answers.Group], do.groups),
+        Route(
+            "GET",
+            "/groups/{group}",
+            "group",
+            "One group",
+            answers.Group,
+            do.group,
+            refusals=(ABSENT,),
+        ),
+        Route(
+            "PATCH",
+            "/groups/{group}",
+            "setGroup",
+            "Change settings: all or none",
+            answers.Group,
+            do.set_group,
+            body=settings.SettingsBody,
+            refusals=(ABSENT, REFUSED),
+        ),
+        Route(
+            "POST",
+            "/groups/{group}/move",
+            "moveGroup",
+            "Take it offline, and online elsewhere",
+            answers.Moved,
+            do.move,
+            ACCEPTED,
+            body=settings.MoveBody,
+            refusals=(ABSENT, REFUSED),
+        ),
+        Route(
+            "POST",
+            "/groups/{group}/start",
+            "startGroup",
+            "Bring it online",
+            answers.Group,
+            do.start,
+            ACCEPTED,
+            refusals=(ABSENT, REFUSED),
+        ),
+        Route(
+            "POST",
+            "/groups/{group}/stop",
+            "stopGroup",
+            "Take it offline",
+            answers.Group,
+            do.stop,
+            ACCEPTED,
+            refusals=(ABSENT, REFUSED),
+        ),
+        Route(
+            "GET",
+            "/resources",
+            "resources",
+            "All resources",
+            list[answers.Resource],
+            do.resources,
+        ),
+        Route(
+            "GET",
+            "/resources/{resource}",
+            "resource",
+            "One resource",
+            answers.Resource,
+            do.resource,
+            refusals=(ABSENT,),
+        ),
+        Route(
+            "PATCH",
+            "/resources/{resource}",
+            "setResource",
+            "Change settings: all or none",
+            answers.Resource,
+            do.set_resource,
+            body=settings.SettingsBody,
+            refusals=(ABSENT, REFUSED),
+        ),
+        Route(
+            "POST",
+            "/resources/{resource}/fail",
+            "failResource",
+            "Let it fail once, as a test",
+            answers.Resource,
+            do.fail,
+            ACCEPTED,
+            refusals=(ABSENT, REFUSED),
+        ),
     )

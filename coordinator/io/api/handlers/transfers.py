@@ -6,7 +6,7 @@ from typing import Annotated
 from pydantic import Field
 
 from coordinator.io.api.core_client import Asker, done
-from coordinator.io.api.handlers.new_vm import wanted
+from coordinator.io.api.handlers.vms import wanted
 from coordinator.io.api.route import Call, Reply, Route
 from coordinator.io.api.schemas import from_status
 from coordinator.io.api.schemas import responses as answers

@@ -1,63 +1,42 @@
-"""What can be asked over HTTP. Handlers translate: requests for the core, pictures for JSON."""
+"""Routes and handlers for VMs and their storage moves."""
 
+import secrets
+from dataclasses import replace
 from http import HTTPStatus
-from typing import Any
 
-from coordinator.io.api.core_client import ASK_S, Asker, done
-from coordinator.io.api.event_stream import Feed
-from coordinator.io.api.handlers.cluster import ClusterOperations
-from coordinator.io.api.handlers.clusters import ClustersOperations, House
-from coordinator.io.api.handlers.forecast import ForecastOperations
-from coordinator.io.api.handlers.groups import GroupOperations
-from coordinator.io.api.handlers.installations import InstallationOperations
-from coordinator.io.api.handlers.migration_options import choices
-from coordinator.io.api.handlers.new_vm import wanted
-from coordinator.io.api.handlers.storage import StorageOperations
-from coordinator.io.api.handlers.transfers import TransferOperations
-from coordinator.io.api.handlers.validation import ValidationOperations
-from coordinator.io.api.handlers.why import WhyOperations
-from coordinator.io.api.log_query import LogFilter
-from coordinator.io.api.route import Call, Reply
+from coordinator.io.api.core_client import Asker, done
+from coordinator.io.api.route import Call, Reply, Route
 from coordinator.io.api.schemas import from_status, settings
 from coordinator.io.api.schemas import requests as models
-from coordinator.io.driver import Occupant
+from coordinator.io.api.schemas import responses as answers
+from coordinator.io.api.schemas.requests import CreateBody
 from coordinator.requests import (
-    CancelAttempt,
     CancelStorageMove,
+    CreateVm,
     DeleteVm,
-    MigrateVm,
     MoveVmStorage,
     SetCompatible,
     StartVm,
     StopVm,
 )
-from protocol.names import AttemptId, NodeName, Timing, VmName
+from protocol.names import (
+    NO_VOLUME,
+    NodeName,
+    VmDisk,
+    VmName,
+    VmSpec,
+    VolumeName,
+)
+
+CREATED, ACCEPTED = HTTPStatus.CREATED, HTTPStatus.ACCEPTED
+ABSENT, REFUSED = HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT
 
 
-class Operations:
-    """The handlers of all routes. They know the driver and the feed, and no HTTP."""
+class VmOperations:
+    """Handlers for VMs and their storage moves."""
 
-    def __init__(
-        self,
-        driver: Occupant,
-        feed: Feed,
-        timing: Timing,
-        ask_s: float = ASK_S,
-        house: House | None = None,
-    ) -> None:
-        self._asker = Asker(driver, ask_s)
-        self._feed = feed
-        self.cluster = ClusterOperations(self._asker, timing)
-        self.clusters = ClustersOperations(self.cluster, house)
-        self.installations = InstallationOperations(self._asker)
-        self.groups = GroupOperations(self._asker)
-        self.storage = StorageOperations(self._asker)
-        self.forecasts = ForecastOperations(self._asker)
-        self.transfers = TransferOperations(self._asker)
-        self.validations = ValidationOperations(self._asker)
-        self.why = WhyOperations(self._asker, feed)
-
-    # ---- VMs
+    def __init__(self, asker: Asker) -> None:
+        self._asker = asker
 
     async def vms(self, call: Call) -> Reply:
         return Reply(HTTPStatus.OK, [from_status.vm(vm) for vm in self._asker.picture.vms])
@@ -108,62 +87,124 @@ class Operations:
         vm = VmName(call.names["vm"])
         return await self._asker.ask(CancelStorageMove(vm), HTTPStatus.ACCEPTED)
 
-    # ---- migrations
 
-    async def migrate(self, call: Call) -> Reply:
-        body: models.MigrateBody = call.body
-        vm = VmName(call.names["vm"])
-        target = None if body.to is None else NodeName(body.to)
-        reply = await self._asker.ask(
-            MigrateVm(vm, target, body.policy, body.verify, tuple(choices(body)), body.priority),
-            HTTPStatus.ACCEPTED,
-        )
-        record = self._refused(vm, reply)
-        return reply if record is None else Reply(reply.status, {**reply.data, "record": record})
-
-    def _refused(self, vm: str, reply: Reply) -> dict[str, Any] | None:
-        """The record that this refusal has left, if it came so far as to be an attempt."""
-        if reply.status < HTTPStatus.BAD_REQUEST or reply.status == HTTPStatus.GATEWAY_TIMEOUT:
-            return None
-        why = (vm, "refused", reply.data["error"]["message"])
-        for data in reversed(self._asker.picture.attempts):
-            if (data["vm"], data["outcome"], data["reason"]) == why:
-                return from_status.attempt(data)
-        return None
-
-    async def attempts(self, call: Call) -> Reply:
-        query: models.AttemptsQuery = call.query
-        found = [
-            data
-            for data in reversed(self._asker.picture.attempts)
-            if query.vm in (None, data["vm"])
-        ]
-        return Reply(HTTPStatus.OK, [from_status.attempt(data) for data in found[: query.limit]])
-
-    async def attempt(self, call: Call) -> Reply:
-        number = call.names["attempt"]
-        known = self._asker.picture.attempts
-        found = from_status.one(known, "attempt", int(number)) if _is_number(number) else None
-        if found is None:
-            return self._asker.unknown_attempt(number)
-        return Reply(HTTPStatus.OK, from_status.attempt(found))
-
-    async def cancel(self, call: Call) -> Reply:
-        number = call.names["attempt"]
-        if not _is_number(number):
-            return self._asker.unknown_attempt(number)
-        return await self._asker.ask(CancelAttempt(AttemptId(int(number))), HTTPStatus.ACCEPTED)
-
-    # ---- the event log
-
-    async def log(self, call: Call) -> Reply:
-        query: models.LogQuery = call.query
-        wanted = LogFilter(
-            query.since, query.until, query.level, query.node, query.id or (), query.group
-        )
-        events = await self._feed.select(query.after, query.limit, wanted)
-        return Reply(HTTPStatus.OK, events)
+def wanted(body: CreateBody) -> CreateVm:
+    """Without a seed one is drawn."""
+    spec = VmSpec(
+        body.memory,
+        body.workload,
+        body.fill,
+        secrets.randbits(32) if body.seed is None else body.seed,
+        switch=body.switch or "",
+        compatible=body.compatible,
+    )
+    node = None if body.node is None else NodeName(body.node)
+    vm, disk = VmName(body.name), body.disk_resource or ""
+    return CreateVm(vm, _on_volume(body, spec), node, body.start, body.local, disk)
 
 
-def _is_number(text: str) -> bool:
-    return text.isascii() and text.isdigit() and len(text) <= 9
+def _on_volume(body: CreateBody, spec: VmSpec) -> VmSpec:
+    """With its configuration on the volume, and its disks as files beside it. Without a volume
+    one is to be chosen.
+    """
+    volume = NO_VOLUME if body.volume is None else VolumeName(body.volume)
+    disks = tuple(
+        VmDisk(volume, f"{body.name}/disk{number}.vhd", size)
+        for number, size in enumerate(body.disks, start=1)
+    )
+    return replace(spec, disks=disks, home=volume)
+
+
+def vm_routes(do: VmOperations) -> tuple[Route, ...]:
+    return (*_of_vms(do), *_of_files(do))
+
+
+def _of_vms(do: VmOperations) -> tuple[Route, ...]:
+    return (
+        Route("GET", "/vms", "vms", "All VMs", list[answers.Vm], do.vms),
+        Route(
+            "POST",
+            "/vms",
+            "createVm",
+            "Create a VM and, unless told otherwise, start it",
+            answers.Vm,
+            do.create,
+            CREATED,
+            body=models.CreateBody,
+            refusals=(ABSENT, REFUSED),
+        ),
+        Route(
+            "GET",
+            "/vms/{vm}",
+            "vm",
+            "One VM",
+            answers.Vm,
+            do.vm,
+            refusals=(ABSENT,),
+        ),
+        Route(
+            "PATCH",
+            "/vms/{vm}",
+            "setVm",
+            "Change a VM that is off",
+            answers.Vm,
+            do.set_vm,
+            body=settings.VmSettingsBody,
+            refusals=(ABSENT, REFUSED),
+        ),
+        Route(
+            "DELETE",
+            "/vms/{vm}",
+            "deleteVm",
+            "Delete a VM that is off",
+            answers.VmNamed,
+            do.delete,
+            refusals=(ABSENT, REFUSED),
+        ),
+        Route(
+            "POST",
+            "/vms/{vm}/start",
+            "startVm",
+            "Start a VM; answered when it is decided",
+            answers.Vm,
+            do.start,
+            ACCEPTED,
+            refusals=(ABSENT, REFUSED),
+        ),
+        Route(
+            "POST",
+            "/vms/{vm}/stop",
+            "stopVm",
+            "Stop a VM; answered when it is decided",
+            answers.Vm,
+            do.stop,
+            ACCEPTED,
+            refusals=(ABSENT, REFUSED),
+        ),
+    )
+
+
+def _of_files(do: VmOperations) -> tuple[Route, ...]:
+    return (
+        Route(
+            "POST",
+            "/vms/{vm}/move-storage",
+            "moveStorage",
+            "Move its files to another volume",
+            answers.StorageMoveAsked,
+            do.move_storage,
+            ACCEPTED,
+            body=models.MoveStorageBody,
+            refusals=(ABSENT, REFUSED),
+        ),
+        Route(
+            "POST",
+            "/vms/{vm}/cancel-storage-move",
+            "cancelStorageMove",
+            "Cancel that move",
+            answers.StorageMoveAsked,
+            do.cancel_storage_move,
+            ACCEPTED,
+            refusals=(ABSENT, REFUSED),
+        ),
+    )

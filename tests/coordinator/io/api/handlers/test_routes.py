@@ -5,8 +5,7 @@ from pathlib import Path
 from typing import Any
 
 from coordinator.io.api.event_stream import Feed
-from coordinator.io.api.handlers.routes import routes
-from coordinator.io.api.handlers.vms import Operations
+from coordinator.io.api.handlers.routes import Operations, routes
 from lab.simulation.store import InstantStore
 from protocol.names import Timing
 
