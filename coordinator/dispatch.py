@@ -26,7 +26,12 @@ from coordinator.networks.network_plans import ChangeNetwork, OrderMigration
 from coordinator.quorum.force import NotForced
 from coordinator.quorum.reconfigure import ChangeQuorum, Weigh
 from coordinator.requests import (
+    AddClusterDisk,
+    AddSharedVolume,
     CancelAttempt,
+    CancelStorageMove,
+    CancelTransfer,
+    CheckSharedVolume,
     CreateVm,
     Declined,
     DeleteVm,
@@ -34,15 +39,25 @@ from coordinator.requests import (
     EstimateDrain,
     EstimateVm,
     EvictNode,
+    ExportVm,
     FailResource,
+    ForceDisk,
     ForceQuorum,
     FormCluster,
+    ImportVm,
     JoinNode,
     LimitNode,
+    MaintainDisk,
     MigrateVm,
+    MoveClusterDisk,
     MoveGroup,
+    MoveVmStorage,
     PauseNode,
+    RedirectVolume,
     RemoveCluster,
+    RemoveClusterDisk,
+    RemoveSharedVolume,
+    RenameSharedVolume,
     Request,
     ResumeNode,
     SaveVm,
@@ -62,7 +77,12 @@ from coordinator.requests import (
     StopNode,
     StopVm,
 )
-from coordinator.storage.dispatch import storage_plan
+from coordinator.storage.disks.fence_override import Exempt
+from coordinator.storage.disks.plans import AddDisk, MoveDisk, RemoveDisk, SetMaintenance
+from coordinator.storage.vm.moves import AbortMove, OpenMove
+from coordinator.storage.vm.transfers import EndTransfer, Export, Import
+from coordinator.storage.volumes.checks import AskCheck
+from coordinator.storage.volumes.plans import AddVolume, RemoveVolume, RenameVolume, SetRedirected
 from coordinator.txn.state import Scene
 from coordinator.txn.writer import Plan
 from coordinator.validation.running import validation_plan
@@ -125,7 +145,7 @@ def plan_for(request: RequestId, body: Request) -> Plan:
             return (
                 _of_vm(request, body)
                 or validation_plan(request, body)
-                or storage_plan(request, body)
+                or _of_storage(request, body)
                 or NotYet(request)
             )
 
@@ -165,3 +185,40 @@ class NotYet:
 
     def draft(self, scene: Scene) -> Declined:
         return Declined(501, "not-yet", "This version cannot do that yet.")
+
+
+def _of_storage(request: RequestId, body: Request) -> Plan | None:
+    """The one transaction that does what is asked; None for what is none of storage."""
+    match body:
+        case AddClusterDisk(disk):
+            return AddDisk(request, disk)
+        case RemoveClusterDisk(disk):
+            return RemoveDisk(request, disk)
+        case MoveClusterDisk(disk, node, is_volume):
+            return MoveDisk(request, disk, node, is_volume)
+        case MaintainDisk(disk, on, is_volume):
+            return SetMaintenance(request, disk, on, is_volume)
+        case ForceDisk(disk, oath):
+            return Exempt(request, disk, oath)
+        case AddSharedVolume(disk, force):
+            return AddVolume(request, disk, force)
+        case RemoveSharedVolume(volume):
+            return RemoveVolume(request, volume)
+        case RenameSharedVolume(volume, name):
+            return RenameVolume(request, volume, name)
+        case RedirectVolume(volume, on):
+            return SetRedirected(request, volume, on)
+        case CheckSharedVolume(volume):
+            return AskCheck(request, volume)
+        case MoveVmStorage(vm, volume):
+            return OpenMove(request, vm, volume)
+        case ExportVm(vm, folder):
+            return Export(request, vm, folder)
+        case ImportVm(create, folder, processor, saved):
+            return Import(request, create, folder, processor, saved)
+        case CancelTransfer(vm):
+            return EndTransfer(vm, None, CANCELLED, True, request)
+        case CancelStorageMove(vm):
+            return AbortMove(vm, None, CANCELLED, True, request)
+        case _:
+            return None

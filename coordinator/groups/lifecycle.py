@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, replace
 
-from coordinator.eventlog import entries, storage
+from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.groups import processors
 from coordinator.groups.ownership import (
@@ -110,7 +110,7 @@ class Create:
         group = replace(scene.book.group(body.vm), move_to=node if body.start else None)
         notes = (
             entries.group_created(body.vm, node),
-            storage.disk_joined_group(disk.name, body.vm),
+            entries.disk_joined_group(disk.name, body.vm),
         )
         return Draft(
             relies=(VIEW, node_key(node)),

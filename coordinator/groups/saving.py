@@ -7,7 +7,7 @@ because the guest's disks go on, too.
 
 from dataclasses import dataclass, replace
 
-from coordinator.eventlog import saved_state as chronicle
+from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.groups.group_properties import OfflineAction
 from coordinator.groups.lifecycle import TurnOff, wished
@@ -46,7 +46,7 @@ class Save:
             return refusal
         row = replace(vm, on=False, waiting="", saves=True)
         group = replace(wished(scene.book.group(vm.name)), move_to=None, retry_at=None)
-        note = chronicle.being_saved(vm.name, vm.owner, vm.epoch)
+        note = entries.being_saved(vm.name, vm.owner, vm.epoch)
         return Draft(puts=((vm_key(vm.name), row.data()), *group_puts(scene, group)), notes=(note,))
 
 
@@ -102,7 +102,7 @@ class NotSaved:
         group, node = scene.book.group(vm.name), scene.book.nodes.get(vm.owner)
         stays = node is None or not node.stopped
         row = replace(vm, on=True, saves=None) if stays else replace(vm, saves=False)
-        note = chronicle.not_saved(vm.name, vm.owner, vm.epoch, self.reason, stays)
+        note = entries.not_saved(vm.name, vm.owner, vm.epoch, self.reason, stays)
         puts = ((vm_key(vm.name), row.data()), *group_puts(scene, replace(group, move_to=None)))
         return Draft(puts=puts, notes=(note,))
 
@@ -122,7 +122,7 @@ class GoOn:
         if not vm.on or not scene.in_held_view(vm.owner, self.incarnation):
             return None  # it is stopped as it stands, and the file still counts
         row = replace(vm, spec=replace(vm.spec, saved=None))
-        note = chronicle.goes_on(vm.name, vm.owner, vm.epoch)
+        note = entries.goes_on(vm.name, vm.owner, vm.epoch)
         return Draft(relies=(VIEW,), puts=((vm_key(vm.name), row.data()),), notes=(note,))
 
 
@@ -150,5 +150,5 @@ class Discard:
         if refusal := admission.check_not_copied(vm):
             return refusal
         row = replace(vm, spec=replace(vm.spec, saved=None), on=False, failed="", waiting="")
-        note = chronicle.discarded(vm.name, vm.owner)
+        note = entries.discarded(vm.name, vm.owner)
         return Draft(puts=((vm_key(vm.name), row.data()),), notes=(note,))

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, replace
 
-from coordinator.eventlog import entries, saved_state
+from coordinator.eventlog import entries
 from coordinator.eventlog.entries import Note
 from coordinator.groups.ownership import (
     Puts,
@@ -63,9 +63,9 @@ class TakeStopped:
         if self.saved and vm.saves is not False:
             node = NodeName("") if vm.spec.home else vm.owner
             row = replace(row, spec=replace(row.spec, saved=SavedState(self.epoch, node)))
-            more_notes.append(saved_state.saved(vm.name, vm.owner, vm.epoch))
+            more_notes.append(entries.saved(vm.name, vm.owner, vm.epoch))
         elif vm.saves and vm.spec.saved is None:
-            more_notes.append(saved_state.save_cut(vm.name, vm.owner, vm.epoch, self.reason))
+            more_notes.append(entries.save_cut(vm.name, vm.owner, vm.epoch, self.reason))
         puts += more_puts
         notes += more_notes
         puts.append((vm_key(vm.name), row.data()))

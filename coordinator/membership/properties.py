@@ -6,8 +6,7 @@ Only what an operator sets is held to a range: a lab may be formed with clocks f
 from dataclasses import dataclass, replace
 from typing import Any
 
-from coordinator.eventlog.entries import Note
-from coordinator.eventlog.storage import volumes_enabled
+from coordinator.eventlog.entries import Note, volumes_enabled
 from coordinator.events import RequestId
 from coordinator.requests import Declined
 from coordinator.storage.volumes.settings import checked_property, csv_enabled, volumes_root

@@ -6,7 +6,7 @@ from itertools import combinations
 from typing import Any
 
 from coordinator.config import Network
-from coordinator.eventlog import networks as chronicle
+from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.membership.views import next_number
 from coordinator.migration.limiting import check_rate
@@ -56,10 +56,10 @@ class ChangeNetwork:
         if refusal := _cut_off(scene, body.network, before, after):
             return refusal
         changes = _differences(before, after)
-        notes = tuple(chronicle.network_set(name, words) for name, words in changes)
+        notes = tuple(entries.network_set(name, words) for name, words in changes)
         if body.migration_rate_bytes_per_s is not None:
             limit = row.migration_rate_bytes_per_s
-            notes = (*notes, chronicle.network_limited(row.name, limit))
+            notes = (*notes, entries.network_limited(row.name, limit))
         return Draft(relies=(CLUSTER,), puts=((network_key(row.name), row.data()),), notes=notes)
 
     def answer(self, scene: Scene) -> dict[str, Any]:
@@ -98,7 +98,7 @@ class OrderMigration:
                 " or 3 out of the exclusions."
             )
             return Declined(422, "no-network-left", sentence)
-        note = chronicle.migration_networks_set(resulting)
+        note = entries.migration_networks_set(resulting)
         return Draft(relies=(CLUSTER,), puts=((MIGRATION_NETWORKS, row.data()),), notes=(note,))
 
     def answer(self, scene: Scene) -> dict[str, Any]:

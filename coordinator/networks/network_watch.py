@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 
-from coordinator.eventlog import networks as chronicle
+from coordinator.eventlog import entries
 from coordinator.eventlog.entries import Note
 from coordinator.networks.debounce import Change, Steady
 from coordinator.networks.interfaces import Condition, InterfaceState, NetworkState
@@ -54,12 +54,12 @@ class NetworkWatch:
         }
         networks = {network: condition.network for network, condition in now.items()}
         for one in self._interfaces.look(interfaces, lasting_s, scene.now):
-            note = chronicle.interface_is(*one.key, one.now)
+            note = interface_is(*one.key, one.now)
             came_back = one.before is InterfaceState.UNAVAILABLE and one.now is InterfaceState.UP
             if note is not None and not came_back:
                 yield note
         for net in self._networks.look(networks, lasting_s, scene.now):
-            note = chronicle.network_is(net.key, net.now)
+            note = network_is(net.key, net.now)
             came_back = net.before is NetworkState.UNAVAILABLE and net.now is NetworkState.UP
             if note is not None and not came_back:
                 yield note
@@ -75,7 +75,7 @@ class NetworkWatch:
         elif change.key in self._lost_at:
             node, incarnation = change.key
             seconds = change.since - self._lost_at.pop(change.key)
-            yield chronicle.contact_regained(node, incarnation, seconds)
+            yield entries.contact_regained(node, incarnation, seconds)
 
 
 def _linked(scene: Scene) -> dict[OfLife, bool]:
@@ -85,3 +85,28 @@ def _linked(scene: Scene) -> dict[OfLife, bool]:
         (m.node, m.incarnation): scene.agents.living(m.node, m.incarnation) is not None
         for m in members
     }
+
+
+def interface_is(network: NetworkName, node: NodeName, state: InterfaceState) -> Note | None:
+    """What to say of a new state; nothing of Unavailable: the node's own event says it."""
+    match state:
+        case InterfaceState.UP:
+            return entries.interface_up(network, node)
+        case InterfaceState.UNREACHABLE:
+            return entries.interface_unreachable(network, node)
+        case InterfaceState.FAILED:
+            return entries.interface_failed(network, node)
+        case InterfaceState.UNAVAILABLE:
+            return None
+
+
+def network_is(network: NetworkName, state: NetworkState) -> Note | None:
+    match state:
+        case NetworkState.UP:
+            return entries.network_up(network)
+        case NetworkState.PARTITIONED:
+            return entries.network_partitioned(network)
+        case NetworkState.DOWN:
+            return entries.network_down(network)
+        case NetworkState.UNAVAILABLE:
+            return None

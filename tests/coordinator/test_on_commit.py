@@ -21,6 +21,8 @@ from coordinator.requests import (
     Declined,
     DeleteVm,
     DiscardState,
+    EstimateDrain,
+    EstimateVm,
     EvictNode,
     ExportVm,
     FailResource,
@@ -62,7 +64,6 @@ from coordinator.requests import (
     Unknown,
     ValidateNodes,
 )
-from coordinator.requests.forecast import EstimateDrain, EstimateVm
 from protocol.disks import DiskId
 from protocol.messages import VmStopped
 from protocol.names import AttemptId, Epoch, NetworkName, NodeName, QuorumMode, Verify

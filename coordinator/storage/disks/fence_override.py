@@ -7,7 +7,7 @@ write. Somebody who has looked can: then these lives are registrants no more, an
 
 from dataclasses import dataclass, replace
 
-from coordinator.eventlog import storage as chronicle
+from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.requests import Declined
 from coordinator.storage.disks import fencing, queries
@@ -42,7 +42,7 @@ class Exempt:
             return Declined(409, "oath-missing", sentence)
         kept = tuple(r for r in row.registrants if r.incarnation not in dead)
         freed = replace(row, registrants=kept)
-        note = chronicle.forced(row.name, row.volume, dead)
+        note = entries.forced(row.name, row.volume, dead)
         return Draft(relies=(VIEW,), puts=((disk_key(row.id), freed.data()),), notes=(note,))
 
     def answer(self, scene: Scene) -> dict[str, object]:

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, replace
 
-from coordinator.eventlog import storage as chronicle
+from coordinator.eventlog import entries
 from coordinator.membership.agents import Agent
 from coordinator.storage.disks import queries
 from coordinator.store.disk_rows import DiskRow, Registrant, disk_key
@@ -140,7 +140,7 @@ class TakeFenced:
             for r in row.registrants
             if r.incarnation not in gone or r.incarnation in alive
         )
-        note = chronicle.fenced(row.name, tuple(gone))
+        note = entries.fenced(row.name, tuple(gone))
         fenced = replace(row, registrants=kept)
         return Draft(relies=(VIEW,), puts=((disk_key(row.id), fenced.data()),), notes=(note,))
 

@@ -6,7 +6,7 @@ the held view has it no more; it is given only while every registrant is a membe
 
 from dataclasses import dataclass, replace
 
-from coordinator.eventlog import storage as chronicle
+from coordinator.eventlog import entries
 from coordinator.storage.disks import fencing, queries
 from coordinator.storage.disks.states import as_available, moved, owned_at
 from coordinator.storage.vm import disks as vm_disks
@@ -62,7 +62,7 @@ class Own:
         owned = given(scene, row, self.avoid)
         if owned is None or owned.owner is None:
             return None
-        note = chronicle.disk_pending(owned.name, owned.owner, owned.epoch)
+        note = entries.disk_pending(owned.name, owned.owner, owned.epoch)
         return Draft(relies=(VIEW,), puts=((disk_key(row.id), owned.data()),), notes=(note,))
 
 
@@ -87,9 +87,9 @@ class TakeOwned:
         # A disk is given away without a reason: one that stands here is why it is no volume.
         then = replace(then, reason=self.reason or row.reason)
         if self.reason:
-            note = chronicle.disk_failed(row.name, row.volume, row.owner, self.reason)
+            note = entries.disk_failed(row.name, row.volume, row.owner, self.reason)
         else:
-            note = chronicle.disk_online(row.name, row.volume, row.owner, row.epoch)
+            note = entries.disk_online(row.name, row.volume, row.owner, row.epoch)
         return Draft(puts=((disk_key(row.id), then.data()),), notes=(note,))
 
 
@@ -117,7 +117,7 @@ class TakeFormatted:
         if row.state is not DiskState.PENDING:
             return None
         # Nothing of it was touched: it is what it was, for whoever asks again (with force).
-        note = chronicle.disk_failed(row.name, row.volume, row.owner, self.reason)
+        note = entries.disk_failed(row.name, row.volume, row.owner, self.reason)
         kept = replace(as_available(row), reason=self.reason)
         return Draft(puts=((disk_key(row.id), kept.data()),), notes=(note,))
 
@@ -146,9 +146,9 @@ class TakeReleased:
         notes = []
         if not self.is_clean:
             free = fencing.marked_row(free, self.incarnation, self.generation)
-            notes.append(chronicle.owner_gave_up(row.name, row.volume, row.owner, self.reason))
+            notes.append(entries.owner_gave_up(row.name, row.volume, row.owner, self.reason))
         elif (next_one := given(scene, free, frozenset())) is not None and next_one.owner:
-            notes.append(chronicle.disk_pending(row.name, next_one.owner, next_one.epoch))
+            notes.append(entries.disk_pending(row.name, next_one.owner, next_one.epoch))
             free = next_one
         return Draft(relies=(VIEW,), puts=((disk_key(row.id), free.data()),), notes=tuple(notes))
 
@@ -170,7 +170,7 @@ class LoseOwner:
         if free is None or row.owner is None:
             return None
         reason = f"node {row.owner}, its owner, was removed from the cluster"
-        note = chronicle.disk_owner_lost(row.name, row.volume, row.owner, row.epoch)
+        note = entries.disk_owner_lost(row.name, row.volume, row.owner, row.epoch)
         free = replace(free, reason=reason)
         return Draft(relies=(VIEW,), puts=((disk_key(row.id), free.data()),), notes=(note,))
 
@@ -183,5 +183,5 @@ def removed(row: DiskRow, cleared: bool) -> Draft:
     return Draft(
         puts=((gone_disk_key(row.id), gone.data()),),
         deletes=(disk_key(row.id),),
-        notes=(chronicle.disk_removed(row.name),),
+        notes=(entries.disk_removed(row.name),),
     )

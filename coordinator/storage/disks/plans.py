@@ -3,7 +3,7 @@
 import re
 from dataclasses import dataclass, replace
 
-from coordinator.eventlog import storage as chronicle
+from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.migration import admission
 from coordinator.requests import Declined
@@ -59,7 +59,7 @@ class AddDisk:
             relies=(CLUSTER,),
             puts=((disk_key(row.id), row.data()),),
             deletes=gone,
-            notes=(chronicle.disk_added(row.name, row.size_bytes),),
+            notes=(entries.disk_added(row.name, row.size_bytes),),
         )
 
     def answer(self, scene: Scene) -> dict[str, object]:
@@ -98,7 +98,7 @@ class RemoveDisk:
         if leaving is None or row.owner is None:
             return busy(row)
         leaving = replace(leaving, leaving=True)
-        note = chronicle.disk_moving(row.name, row.volume, row.owner, "it leaves the cluster")
+        note = entries.disk_moving(row.name, row.volume, row.owner, "it leaves the cluster")
         return Draft(puts=((disk_key(row.id), leaving.data()),), notes=(note,))
 
     def answer(self, scene: Scene) -> dict[str, object]:
@@ -133,7 +133,7 @@ class MoveDisk:
         if leaving is None or row.owner is None:
             return busy(row) if self.request is not None else None
         why = f"it moves to node {target}" if self.request else f"node {row.owner} gives it away"
-        note = chronicle.disk_moving(row.name, row.volume, row.owner, why)
+        note = entries.disk_moving(row.name, row.volume, row.owner, why)
         leaving = replace(leaving, move_to=target)
         return Draft(puts=((disk_key(row.id), leaving.data()),), notes=(note,))
 
@@ -202,7 +202,7 @@ class SetMaintenance:
                 return refusal
             if vm.on:
                 puts.append((vm_key(name), replace(vm, on=False, waiting="").data()))
-        note = chronicle.maintenance_set(row.name, row.volume, self.on)
+        note = entries.maintenance_set(row.name, row.volume, self.on)
         return Draft(puts=tuple(puts), notes=(note,))
 
     def answer(self, scene: Scene) -> dict[str, object]:

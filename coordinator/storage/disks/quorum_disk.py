@@ -6,7 +6,7 @@ who does holds it by its own reservation. So its row says what it is for, and no
 
 from dataclasses import dataclass, replace
 
-from coordinator.eventlog import storage as chronicle
+from coordinator.eventlog import entries
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries
 from coordinator.store.disk_rows import DiskRow, DiskState, disk_key
@@ -181,12 +181,12 @@ class Settle:
         if row is None:
             status = next(iter(queries.seen_by(scene, self.disk).values()))
             row = queries.new_row(scene, status, DiskRole.WITNESS)
-            note = chronicle.disk_is_witness(row.name)
+            note = entries.disk_is_witness(row.name)
         elif row.role is DiskRole.WITNESS and is_released(scene):
             row = replace(row, role=DiskRole.AVAILABLE, epoch=Epoch(row.epoch + 1))
-            note = chronicle.disk_was_witness(row.name)
+            note = entries.disk_was_witness(row.name)
         elif row.role is DiskRole.AVAILABLE:
-            row, note = _as_witness(row), chronicle.disk_is_witness(row.name)
+            row, note = _as_witness(row), entries.disk_is_witness(row.name)
         else:
             return None
         return Draft(puts=((disk_key(row.id), row.data()),), notes=(note,))

@@ -7,7 +7,7 @@ name.
 
 from dataclasses import dataclass, replace
 
-from coordinator.eventlog import storage as chronicle
+from coordinator.eventlog import entries
 from coordinator.events import LinkId
 from coordinator.membership.agents import Agent
 from coordinator.requests import Declined
@@ -83,7 +83,7 @@ class TakeFilesRemoved:
         if row is None or not owned_at(row, self.owner, self.epoch):
             return None
         left = replace(gone, files=tuple(disk for disk in gone.files if disk != self.disk))
-        note = chronicle.files_removed(self.vm, row.volume)
+        note = entries.files_removed(self.vm, row.volume)
         return Draft(puts=((deleted_key(self.vm), left.data()),), notes=(note,))
 
 

@@ -7,7 +7,7 @@ at S10 of a live migration, while the guest stands still.
 from collections.abc import Container
 from dataclasses import dataclass, replace
 
-from coordinator.eventlog import storage as chronicle
+from coordinator.eventlog import entries
 from coordinator.eventlog.entries import Note
 from coordinator.storage.disks import fencing, queries
 from coordinator.storage.disks.states import as_available, moved
@@ -191,7 +191,7 @@ class GiveBack:
         pending = moved(row, "remount")
         assert pending is not None, row.state
         back = as_available(pending)
-        note = chronicle.disk_left_group(row.name)
+        note = entries.disk_left_group(row.name)
         return Draft(puts=((disk_key(row.id), back.data()),), notes=(note,))
 
 
@@ -211,4 +211,4 @@ def _leaving(row: DiskRow, to: NodeName | None) -> tuple[str, dict[str, object]]
 
 def _note(row: DiskRow, node: NodeName) -> Note:
     assert row.owner is not None, row.id
-    return chronicle.disk_moving(row.name, row.volume, row.owner, f"it goes to node {node}")
+    return entries.disk_moving(row.name, row.volume, row.owner, f"it goes to node {node}")

@@ -3,7 +3,7 @@
 from dataclasses import dataclass, replace
 from typing import Any
 
-from coordinator.eventlog import storage as chronicle
+from coordinator.eventlog import entries
 from coordinator.events import LinkId
 from coordinator.membership.agents import Agent
 from coordinator.requests import Declined
@@ -61,7 +61,7 @@ class TakeGone:
         if row is None or not owned_at(row, self.owner, self.epoch):
             return None
         gone = replace(left, gone_at=scene.wall)
-        note = chronicle.moved_files_removed(left.vm, row.volume)
+        note = entries.moved_files_removed(left.vm, row.volume)
         return Draft(puts=((left_key(left.disk, left.vm), gone.data()),), notes=(note,))
 
 

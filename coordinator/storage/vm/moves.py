@@ -7,7 +7,7 @@ decision, never beside it.
 from dataclasses import dataclass, replace
 from typing import Any
 
-from coordinator.eventlog import storage as chronicle
+from coordinator.eventlog import entries
 from coordinator.eventlog.entries import Note
 from coordinator.events import RequestId
 from coordinator.migration import admission
@@ -72,7 +72,7 @@ class OpenMove:
         move = StorageMove(
             number, row.volume, spec, vm.epoch, vm.owner_incarnation, asked_at=scene.wall
         )
-        note = chronicle.storage_moving(vm.name, vm.owner, vm.spec.volumes, row.volume)
+        note = entries.storage_moving(vm.name, vm.owner, vm.spec.volumes, row.volume)
         return Draft(
             relies=(VIEW, disk_key(row.id)),
             puts=((vm_key(vm.name), replace(vm, move=move).data()),),
@@ -127,7 +127,7 @@ class SwitchMove:
             move, decision=Decision.COMMITTED, outcome=Outcome.COMPLETED, decided_at=scene.wall
         )
         switched = replace(vm, spec=move.spec, move=decided)
-        note = chronicle.storage_moved(vm.name, vm.owner, vm.spec.volumes, move.volume)
+        note = entries.storage_moved(vm.name, vm.owner, vm.spec.volumes, move.volume)
         return Draft(
             relies=(VIEW, disk_key(row.id)),
             puts=(
@@ -223,7 +223,7 @@ def _aborted(
         reason=reason,
         decided_at=scene.wall,
     )
-    word = chronicle.storage_move_cancelled if cancelled else chronicle.storage_move_failed
+    word = entries.storage_move_cancelled if cancelled else entries.storage_move_failed
     note = word(vm.name, vm.owner, move.volume, reason)
     puts = move_cleanup.puts(scene, vm.name, move.epoch, move.spec.volumes)
     return replace(vm, move=decided), puts, [note]

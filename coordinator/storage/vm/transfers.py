@@ -5,7 +5,7 @@ outside the cluster. The VM is off, or saved, for as long as that lasts.
 from dataclasses import dataclass, replace
 from typing import Any
 
-from coordinator.eventlog import saved_state as chronicle
+from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.groups.lifecycle import Create
 from coordinator.groups.processors import fitted
@@ -67,7 +67,7 @@ class Export:
         if isinstance(agent, Declined):
             return agent
         words = _number(scene), self.folder, False, agent.node, agent.incarnation, scene.wall
-        note = chronicle.transfer_begun(vm.name, agent.node, self.folder, False)
+        note = entries.transfer_begun(vm.name, agent.node, self.folder, False)
         row = replace(vm, on=False, transfer=Transfer(*words))
         return Draft(puts=((vm_key(vm.name), row.data()),), notes=(note,))
 
@@ -98,7 +98,7 @@ class Import:
         words = _number(scene), self.folder, True, agent.node, agent.incarnation, scene.wall
         row = replace(row, owner=agent.node, transfer=Transfer(*words))
         puts = tuple((k, row.data() if k == key else value) for k, value in draft.puts)
-        note = chronicle.transfer_begun(row.name, agent.node, self.folder, True)
+        note = entries.transfer_begun(row.name, agent.node, self.folder, True)
         return replace(draft, puts=puts, notes=(*draft.notes, note))
 
     def _with_memory(self, row: VmRow) -> VmRow:
@@ -140,7 +140,7 @@ class EndTransfer:
             reason=self.reason,
             ended_at=scene.wall,
         )
-        note = chronicle.transfer_ended(
+        note = entries.transfer_ended(
             vm.name, transfer.node, transfer.folder, transfer.inwards, self.reason
         )
         if transfer.inwards and self.reason:

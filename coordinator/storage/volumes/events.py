@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from coordinator.eventlog import storage as chronicle
+from coordinator.eventlog import entries
 from coordinator.eventlog.entries import Note
 from coordinator.membership.agents import Agent
 from coordinator.storage.disks import queries
@@ -34,13 +34,13 @@ class VolumeEvents:
     def lost(self, row: DiskRow, agent: Agent, reason: str) -> None:
         """1038, at once."""
         if self._is_new(agent.incarnation, "lost", row.id):
-            note = chronicle.reservation_lost(row.name, agent.node, reason)
+            note = entries.reservation_lost(row.name, agent.node, reason)
             self._desk.pen.put(Tell((note,)))
 
     def refused(self, agent: Agent, said: RequestRefused) -> None:
         """9076, once for each stay of a VM on a node."""
         if self._is_new(agent.incarnation, f"refused {said.epoch}", said.vm):
-            note = chronicle.request_refused(said.vm, agent.node, said.epoch, said.deed)
+            note = entries.request_refused(said.vm, agent.node, said.epoch, said.deed)
             self._desk.pen.put(Tell((note,)))
 
     def tick(self) -> None:
@@ -71,7 +71,7 @@ class VolumeEvents:
         if not self._is_new(agent.incarnation, report.trouble.name, root):
             return
         failed = report.trouble is FolderTrouble.FAILED
-        told = chronicle.root_failed if failed else chronicle.root_renamed
+        told = entries.root_failed if failed else entries.root_renamed
         yield told(root, agent.node, report.trouble_text)
 
     def _of_disk(self, agent: Agent, row: DiskRow) -> Iterator[Note]:
@@ -83,11 +83,11 @@ class VolumeEvents:
             self._told.discard((agent.incarnation, "missing", row.id))
             damaged = status.content is DiskContent.DAMAGED
             if damaged and self._is_new(agent.incarnation, "damaged", row.id):
-                yield chronicle.disk_unreadable(row.name, agent.node, status.reason)
+                yield entries.disk_unreadable(row.name, agent.node, status.reason)
             return
         since = self._missing.setdefault(key, now)
         if now - since >= MISSING_AFTER_S and self._is_new(agent.incarnation, "missing", row.id):
-            yield chronicle.disk_missing(row.name, agent.node)
+            yield entries.disk_missing(row.name, agent.node)
 
     def _of_volume(self, scene: Scene, agent: Agent, row: DiskRow) -> Iterator[Note]:
         """5120, 5121, 5142 and that it is direct again; not for what an operator has set."""
@@ -110,12 +110,12 @@ def _note(
 ) -> Note | None:
     match now:
         case VolumeAccess.QUEUED:
-            return chronicle.volume_paused(volume, agent.node, reason)
+            return entries.volume_paused(volume, agent.node, reason)
         case VolumeAccess.REDIRECTED:
-            return chronicle.volume_redirected(volume, agent.node, reason)
+            return entries.volume_redirected(volume, agent.node, reason)
         case VolumeAccess.OFFLINE:
-            return chronicle.volume_unreached(volume, agent.node, reason)
+            return entries.volume_unreached(volume, agent.node, reason)
         case VolumeAccess.DIRECT if before is not VolumeAccess.MAINTENANCE:
-            return chronicle.volume_direct(volume, agent.node)
+            return entries.volume_direct(volume, agent.node)
         case _:
             return None

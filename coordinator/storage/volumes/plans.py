@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, replace
 
-from coordinator.eventlog import storage as chronicle
+from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries
@@ -60,7 +60,7 @@ class AddVolume:
             overwrite=self.force,
             reason="",
         )
-        note = chronicle.volume_added(row.name, volume)
+        note = entries.volume_added(row.name, volume)
         return Draft(relies=(CLUSTER,), puts=((disk_key(row.id), row.data()),), notes=(note,))
 
     def answer(self, scene: Scene) -> dict[str, object]:
@@ -138,7 +138,7 @@ class RemoveVolume:
             return refusal
         if row.state in (DiskState.PENDING, DiskState.RELEASING):
             return busy(row)
-        note = chronicle.volume_removed(row.name, row.volume)
+        note = entries.volume_removed(row.name, row.volume)
         back = as_available(moved(row, "remount") or row)
         return Draft(puts=((disk_key(row.id), back.data()),), notes=(note,))
 
@@ -169,7 +169,7 @@ class RenameVolume:
             return refusal
         if row.state in (DiskState.PENDING, DiskState.RELEASING):
             return busy(row)
-        note = chronicle.volume_renamed(row.name, row.volume, VolumeName(self.name))
+        note = entries.volume_renamed(row.name, row.volume, VolumeName(self.name))
         renamed = replace(moved(row, "remount") or row, volume=VolumeName(self.name))
         return Draft(puts=((disk_key(row.id), renamed.data()),), notes=(note,))
 
@@ -192,7 +192,7 @@ class SetRedirected:
         if row.redirected == self.on:
             sentence = f"Redirected access of {row.volume} is {'on' if self.on else 'off'} already."
             return Declined(409, "as-it-was", sentence)
-        note = chronicle.redirection_set(row.name, row.volume, self.on)
+        note = entries.redirection_set(row.name, row.volume, self.on)
         changed = replace(row, redirected=self.on)
         return Draft(puts=((disk_key(row.id), changed.data()),), notes=(note,))
 

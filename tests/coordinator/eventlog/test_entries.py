@@ -6,7 +6,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any, get_args, get_origin, get_type_hints
 
-from coordinator.eventlog import entries, networks, saved_state
+from coordinator.eventlog import entries
 from coordinator.eventlog.entries import Note
 from protocol.names import AttemptId, Member, NodeName, Term, VmName, VoteConfig
 from tests.coordinator.driver import formed, with_vm
@@ -40,7 +40,7 @@ def made(module: ModuleType) -> Iterator[Note]:
 
 
 def every_note() -> list[Note]:
-    return [*made(entries), *made(networks), *made(saved_state)]
+    return list(made(entries))
 
 
 def test_every_line_is_one_sentence_with_a_known_level() -> None:

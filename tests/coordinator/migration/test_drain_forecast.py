@@ -3,8 +3,7 @@
 import pytest
 
 from coordinator.migration.drain_forecast import DrainForecast
-from coordinator.requests import LimitNode
-from coordinator.requests.forecast import EstimateDrain
+from coordinator.requests import EstimateDrain, LimitNode
 from protocol.names import NodeName
 from tests.coordinator.driver import World
 from tests.coordinator.ground import A

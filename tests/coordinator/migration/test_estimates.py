@@ -5,8 +5,16 @@ from typing import Any
 
 import pytest
 
-from coordinator.requests import Accepted, Declined, MigrateVm, PauseNode, StopVm, Unknown
-from coordinator.requests.forecast import EstimateDrain, EstimateVm
+from coordinator.requests import (
+    Accepted,
+    Declined,
+    EstimateDrain,
+    EstimateVm,
+    MigrateVm,
+    PauseNode,
+    StopVm,
+    Unknown,
+)
 from protocol.messages import SampleWrites
 from protocol.names import AttemptId, NodeName, Verify, VmName
 from tests.coordinator.driver import World, formed, with_vm

@@ -6,10 +6,10 @@ from http import HTTPStatus
 
 from coordinator.io.api.core_client import Asker, done
 from coordinator.io.api.route import Call, Reply, Route
-from coordinator.io.api.schemas import from_status, settings
+from coordinator.io.api.schemas import from_status, requests
 from coordinator.io.api.schemas import requests as models
 from coordinator.io.api.schemas import responses as answers
-from coordinator.io.api.schemas.clusters import Cluster, ClusterNamed
+from coordinator.io.api.schemas.responses import Cluster, ClusterNamed
 from coordinator.requests import (
     EvictNode,
     ForceQuorum,
@@ -89,7 +89,7 @@ class ClusterOperations:
         return Reply(OK, self._asker.picture.properties)
 
     async def set_properties(self, call: Call) -> Reply:
-        body: settings.PropertiesBody = call.body
+        body: requests.PropertiesBody = call.body
         reply = await self._asker.ask(SetProperties(tuple(body.root.items())), OK)
         return Reply(OK, self._asker.picture.properties) if done(reply) else reply
 
@@ -99,11 +99,11 @@ class ClusterOperations:
         return Reply(OK, self._asker.picture.quorum)
 
     async def set_quorum(self, call: Call) -> Reply:
-        body: settings.QuorumBody = call.body
+        body: requests.QuorumBody = call.body
         return await self._voted(SetQuorum(body.mode, _witness(body.witness)))
 
     async def force(self, call: Call) -> Reply:
-        body: settings.ForceBody = call.body
+        body: requests.ForceBody = call.body
         return await self._voted(ForceQuorum(_names(body.nodes), body.oath))
 
     async def weigh(self, call: Call) -> Reply:
@@ -168,7 +168,7 @@ class ClusterOperations:
         return Reply(OK, found)
 
     async def set_network(self, call: Call) -> Reply:
-        body: settings.NetworkBody = call.body
+        body: requests.NetworkBody = call.body
         name = call.names["network"]
         wanted = SetNetwork(
             NetworkName(name), body.role, body.metric, body.auto_metric, body.migration_rate
@@ -180,7 +180,7 @@ class ClusterOperations:
         return Reply(OK, self._asker.picture.migration)
 
     async def set_migration_networks(self, call: Call) -> Reply:
-        body: settings.MigrationNetworksBody = call.body
+        body: requests.MigrationNetworksBody = call.body
         order = tuple(NetworkName(name) for name in body.order)
         exclude = tuple(NetworkName(name) for name in body.exclude)
         reply = await self._asker.ask(SetMigrationNetworks(order, exclude), OK)
@@ -250,7 +250,7 @@ def _of_the_cluster(do: ClusterOperations) -> tuple[Route, ...]:
             "Set one or several: all or none",
             list[answers.Property],
             do.set_properties,
-            body=settings.PropertiesBody,
+            body=requests.PropertiesBody,
             refusals=(ABSENT, REFUSED),
         ),
     )
@@ -273,7 +273,7 @@ def _of_quorum(do: ClusterOperations) -> tuple[Route, ...]:
             "Change mode and witness while the cluster runs",
             answers.QuorumInFull,
             do.set_quorum,
-            body=settings.QuorumBody,
+            body=requests.QuorumBody,
             refusals=(REFUSED,),
         ),
         Route(
@@ -283,7 +283,7 @@ def _of_quorum(do: ClusterOperations) -> tuple[Route, ...]:
             "Run on these nodes without a quorum",
             answers.QuorumInFull,
             do.force,
-            body=settings.ForceBody,
+            body=requests.ForceBody,
             refusals=(ABSENT, REFUSED),
         ),
     )
@@ -319,7 +319,7 @@ def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
             "Take a node's vote, or give it back",
             answers.QuorumInFull,
             do.weigh,
-            body=settings.WeightBody,
+            body=requests.WeightBody,
             refusals=(ABSENT, REFUSED),
         ),
         Route(
@@ -329,7 +329,7 @@ def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
             "How fast its migrations may be",
             answers.Node,
             do.limit,
-            body=settings.LimitBody,
+            body=requests.LimitBody,
             refusals=(ABSENT, REFUSED),
         ),
         Route(
@@ -404,7 +404,7 @@ def _of_networks(do: ClusterOperations) -> tuple[Route, ...]:
             "Change role, metric or limit",
             answers.Network,
             do.set_network,
-            body=settings.NetworkBody,
+            body=requests.NetworkBody,
             refusals=(ABSENT, REFUSED),
         ),
         Route(
@@ -422,7 +422,7 @@ def _of_networks(do: ClusterOperations) -> tuple[Route, ...]:
             "Their order, and exclusions",
             answers.MigrationNetworks,
             do.set_migration_networks,
-            body=settings.MigrationNetworksBody,
+            body=requests.MigrationNetworksBody,
             refusals=(ABSENT, REFUSED),
         ),
     )

@@ -9,7 +9,7 @@ from coordinator.io.api.route import Call, Reply, Route
 from coordinator.io.api.schemas import from_status
 from coordinator.io.api.schemas import requests as models
 from coordinator.io.api.schemas import responses as answers
-from coordinator.io.api.schemas.clusters import Cluster
+from coordinator.io.api.schemas.responses import Cluster
 from coordinator.status.snapshot import Picture
 
 

@@ -5,9 +5,9 @@ from http import HTTPStatus
 from coordinator.io.api.core_client import Asker
 from coordinator.io.api.handlers.migration_options import choices
 from coordinator.io.api.route import Call, Reply, Route
-from coordinator.io.api.schemas import forecast_responses as answers
+from coordinator.io.api.schemas import forecast_requests
 from coordinator.io.api.schemas.forecast_requests import EstimateBody
-from coordinator.requests.forecast import EstimateDrain, EstimateVm
+from coordinator.requests import EstimateDrain, EstimateVm
 from protocol.names import NodeName, VmName
 
 
@@ -34,7 +34,7 @@ def forecast_routes(do: ForecastOperations) -> tuple[Route, ...]:
             "/vms/{vm}/estimate",
             "estimateVm",
             "Foretell a migration of a running VM",
-            answers.Estimate,
+            forecast_requests.Estimate,
             do.vm,
             body=EstimateBody,
             refusals=refusals,
@@ -44,7 +44,7 @@ def forecast_routes(do: ForecastOperations) -> tuple[Route, ...]:
             "/nodes/{node}/estimate",
             "estimateDrain",
             "Foretell a drain of a node",
-            answers.DrainEstimate,
+            forecast_requests.DrainEstimate,
             do.drain,
             refusals=refusals,
         ),

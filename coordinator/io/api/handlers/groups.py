@@ -5,8 +5,8 @@ from typing import Any
 
 from coordinator.io.api.core_client import Asker, done
 from coordinator.io.api.route import Call, Reply, Route
+from coordinator.io.api.schemas import requests
 from coordinator.io.api.schemas import responses as answers
-from coordinator.io.api.schemas import settings
 from coordinator.requests import (
     FailResource,
     MoveGroup,
@@ -41,7 +41,7 @@ class GroupOperations:
         return Reply(status, found)
 
     async def set_group(self, call: Call) -> Reply:
-        body: settings.SettingsBody = call.body
+        body: requests.SettingsBody = call.body
         return await self._of_group(call, SetGroup(_vm(call), _pairs(body)), OK)
 
     async def move(self, call: Call) -> Reply:
@@ -76,7 +76,7 @@ class GroupOperations:
         return Reply(status, found)
 
     async def set_resource(self, call: Call) -> Reply:
-        body: settings.SettingsBody = call.body
+        body: requests.SettingsBody = call.body
         return await self._of_resource(call, SetResource(call.names["resource"], _pairs(body)), OK)
 
     async def fail(self, call: Call) -> Reply:
@@ -91,7 +91,7 @@ def _vm(call: Call) -> VmName:
     return VmName(call.names["group"])
 
 
-def _pairs(body: settings.SettingsBody) -> tuple[tuple[str, Any], ...]:
+def _pairs(body: requests.SettingsBody) -> tuple[tuple[str, Any], ...]:
     """Lists become tuples, since what is asked of the core never changes."""
     return tuple(
         (name, tuple(value) if isinstance(value, list) else value)
@@ -118,7 +118,7 @@ def group_routes(do: GroupOperations) -> tuple[Route, ...]:
             "Change settings: all or none",
             answers.Group,
             do.set_group,
-            body=settings.SettingsBody,
+            body=requests.SettingsBody,
             refusals=(ABSENT, REFUSED),
         ),
         Route(
@@ -129,7 +129,7 @@ def group_routes(do: GroupOperations) -> tuple[Route, ...]:
             answers.Moved,
             do.move,
             ACCEPTED,
-            body=settings.MoveBody,
+            body=requests.MoveBody,
             refusals=(ABSENT, REFUSED),
         ),
         Route(
@@ -176,7 +176,7 @@ def group_routes(do: GroupOperations) -> tuple[Route, ...]:
             "Change settings: all or none",
             answers.Resource,
             do.set_resource,
-            body=settings.SettingsBody,
+            body=requests.SettingsBody,
             refusals=(ABSENT, REFUSED),
         ),
         Route(

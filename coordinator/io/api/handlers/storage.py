@@ -4,7 +4,7 @@ from http import HTTPStatus
 
 from coordinator.io.api.core_client import Asker, done
 from coordinator.io.api.route import Call, Reply, Route
-from coordinator.io.api.schemas import from_status, settings
+from coordinator.io.api.schemas import from_status, requests
 from coordinator.io.api.schemas import responses as answers
 from coordinator.requests import (
     AddClusterDisk,
@@ -89,7 +89,7 @@ class StorageOperations:
         return Reply(status, found)
 
     async def add_volume(self, call: Call) -> Reply:
-        body: settings.AddVolumeBody = call.body
+        body: requests.AddVolumeBody = call.body
         reply = await self._asker.ask(AddSharedVolume(body.disk, body.force), CREATED)
         return self._volume(reply.data["volume"], CREATED) if done(reply) else reply
 
@@ -148,7 +148,7 @@ def _of_disks(do: StorageOperations) -> tuple[Route, ...]:
             answers.Disk,
             do.add_disk,
             CREATED,
-            body=settings.AddDiskBody,
+            body=requests.AddDiskBody,
             refusals=BOTH,
         ),
         Route(
@@ -178,7 +178,7 @@ def _of_disks(do: StorageOperations) -> tuple[Route, ...]:
             answers.Disk,
             do.move_disk,
             ACCEPTED,
-            body=settings.OwnerBody,
+            body=requests.OwnerBody,
             refusals=BOTH,
         ),
         Route(
@@ -188,7 +188,7 @@ def _of_disks(do: StorageOperations) -> tuple[Route, ...]:
             "Maintenance mode on or off",
             answers.Disk,
             do.maintain_disk,
-            body=settings.SwitchBody,
+            body=requests.SwitchBody,
             refusals=BOTH,
         ),
         Route(
@@ -198,7 +198,7 @@ def _of_disks(do: StorageOperations) -> tuple[Route, ...]:
             "Go on without a fence, on oath",
             answers.Disk,
             do.force_disk,
-            body=settings.OathBody,
+            body=requests.OathBody,
             refusals=BOTH,
         ),
     )
@@ -222,7 +222,7 @@ def _of_volumes(do: StorageOperations) -> tuple[Route, ...]:
             answers.Volume,
             do.add_volume,
             CREATED,
-            body=settings.AddVolumeBody,
+            body=requests.AddVolumeBody,
             refusals=BOTH,
         ),
         Route(
@@ -252,7 +252,7 @@ def _of_volumes(do: StorageOperations) -> tuple[Route, ...]:
             answers.Volume,
             do.move_volume,
             ACCEPTED,
-            body=settings.OwnerBody,
+            body=requests.OwnerBody,
             refusals=BOTH,
         ),
         Route(
@@ -262,7 +262,7 @@ def _of_volumes(do: StorageOperations) -> tuple[Route, ...]:
             "Redirected access on or off",
             answers.Volume,
             do.redirect_volume,
-            body=settings.SwitchBody,
+            body=requests.SwitchBody,
             refusals=BOTH,
         ),
         Route(
@@ -272,7 +272,7 @@ def _of_volumes(do: StorageOperations) -> tuple[Route, ...]:
             "Maintenance on or off",
             answers.Volume,
             do.maintain_volume,
-            body=settings.SwitchBody,
+            body=requests.SwitchBody,
             refusals=BOTH,
         ),
         Route(
@@ -282,7 +282,7 @@ def _of_volumes(do: StorageOperations) -> tuple[Route, ...]:
             "Another name for its folder",
             answers.Volume,
             do.rename_volume,
-            body=settings.RenameBody,
+            body=requests.RenameBody,
             refusals=BOTH,
         ),
         Route(

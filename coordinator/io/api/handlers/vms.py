@@ -6,7 +6,7 @@ from http import HTTPStatus
 
 from coordinator.io.api.core_client import Asker, done
 from coordinator.io.api.route import Call, Reply, Route
-from coordinator.io.api.schemas import from_status, settings
+from coordinator.io.api.schemas import from_status, requests
 from coordinator.io.api.schemas import requests as models
 from coordinator.io.api.schemas import responses as answers
 from coordinator.io.api.schemas.requests import CreateBody
@@ -56,7 +56,7 @@ class VmOperations:
         return self._with_vm(created, body.name)
 
     async def set_vm(self, call: Call) -> Reply:
-        body: settings.VmSettingsBody = call.body
+        body: requests.VmSettingsBody = call.body
         vm = VmName(call.names["vm"])
         return self._with_vm(
             await self._asker.ask(SetCompatible(vm, body.compatible), HTTPStatus.OK), vm
@@ -149,7 +149,7 @@ def _of_vms(do: VmOperations) -> tuple[Route, ...]:
             "Change a VM that is off",
             answers.Vm,
             do.set_vm,
-            body=settings.VmSettingsBody,
+            body=requests.VmSettingsBody,
             refusals=(ABSENT, REFUSED),
         ),
         Route(

@@ -2,7 +2,7 @@
 
 from pydantic import Field
 
-from coordinator.io.api.schemas.forecast_responses import Explained, Predicted
+from coordinator.io.api.schemas.forecast_requests import Explained, Predicted
 from coordinator.io.api.schemas.response import Answered
 from protocol.migration_options import Compress, Marking
 from protocol.names import Outcome, Priority, Verify

@@ -5,7 +5,6 @@ from typing import Any
 from pydantic import Field
 
 from coordinator.io.api.schemas.attempts import Attempt
-from coordinator.io.api.schemas.clusters import LastValidation
 from coordinator.io.api.schemas.response import Answered
 from protocol.names import (
     GroupState,
@@ -16,6 +15,28 @@ from protocol.names import (
     WitnessKind,
 )
 from protocol.processors import Maker
+
+
+class LastValidation(Answered):
+    report: str = Field(description="its name")
+    result: str
+
+
+class Membership(Answered):
+    name: str
+    state: NodeState
+    validation: LastValidation | None
+
+
+class Cluster(Answered):
+    name: str
+    id: str
+    has_quorum: bool
+    nodes: list[Membership]
+
+
+class ClusterNamed(Answered):
+    cluster: str
 
 
 class WitnessInStatus(Answered):

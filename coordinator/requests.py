@@ -6,28 +6,11 @@ The API translates HTTP to these and back.
 from dataclasses import dataclass, field
 from typing import Any
 
-from coordinator.requests.forecast import EstimateDrain as EstimateDrain
-from coordinator.requests.forecast import EstimateRequest
-from coordinator.requests.forecast import EstimateVm as EstimateVm
-from coordinator.requests.validation import CancelValidation as CancelValidation
-from coordinator.requests.validation import ValidateNodes as ValidateNodes
-from coordinator.requests.validation import ValidationRequest
-from coordinator.requests.vm import CancelTransfer as CancelTransfer
-from coordinator.requests.vm import CreateVm as CreateVm
-from coordinator.requests.vm import DeleteVm as DeleteVm
-from coordinator.requests.vm import DiscardState as DiscardState
-from coordinator.requests.vm import ExportVm as ExportVm
-from coordinator.requests.vm import ImportVm as ImportVm
-from coordinator.requests.vm import SaveVm as SaveVm
-from coordinator.requests.vm import SetCompatible as SetCompatible
-from coordinator.requests.vm import StartVm as StartVm
-from coordinator.requests.vm import StopGroup as StopGroup
-from coordinator.requests.vm import StopVm as StopVm
-from coordinator.requests.vm import VmRequest
 from protocol.disks import DiskId
 from protocol.installation import Management
 from protocol.names import (
     AttemptId,
+    Epoch,
     NetworkName,
     NodeName,
     Personality,
@@ -36,6 +19,7 @@ from protocol.names import (
     Timing,
     Verify,
     VmName,
+    VmSpec,
     Witness,
 )
 
@@ -330,6 +314,169 @@ class MoveVmStorage:
 class CancelStorageMove:
     vm: VmName
 
+
+# ---- VMs
+
+
+@dataclass(frozen=True, slots=True)
+class CreateVm:
+    """Add a VM with its group and two resources; `node` None leaves the choice to placement.
+
+    Unless it is to be `local` its files go to a shared volume, where there is one: the one that is
+    named, else the one with the most room. `disk`: of Available Storage, which is to belong to the
+    group and carry the VM's files.
+    """
+
+    vm: VmName
+    spec: VmSpec
+    node: NodeName | None
+    start: bool
+    local: bool = False
+    disk: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class DeleteVm:
+    vm: VmName
+
+
+@dataclass(frozen=True, slots=True)
+class StartVm:
+    vm: VmName
+
+
+@dataclass(frozen=True, slots=True)
+class StopVm:
+    vm: VmName
+
+
+@dataclass(frozen=True, slots=True)
+class SaveVm:
+    """Its memory goes into a file, and it goes on with that when it starts next."""
+
+    vm: VmName
+
+
+@dataclass(frozen=True, slots=True)
+class DiscardState:
+    """The memory that was saved is given up."""
+
+    vm: VmName
+
+
+@dataclass(frozen=True, slots=True)
+class StopGroup:
+    """Saved or turned off, as the OfflineAction of the group says."""
+
+    vm: VmName
+
+
+@dataclass(frozen=True, slots=True)
+class ExportVm:
+    """All its files into a new folder in `folder`, as a node has that."""
+
+    vm: VmName
+    folder: str
+
+
+@dataclass(frozen=True, slots=True)
+class ImportVm:
+    """A VM from the folder that an export has made. `saved`: it goes on with the memory that it
+    left under this epoch, and with the `processor` that it had.
+    """
+
+    create: CreateVm
+    folder: str
+    processor: str = ""
+    saved: Epoch | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class CancelTransfer:
+    """An export or import that is not over."""
+
+    vm: VmName
+
+
+@dataclass(frozen=True, slots=True)
+class SetCompatible:
+    """Whether its guest uses only what all processors of a maker have."""
+
+    vm: VmName
+    compatible: bool
+
+
+VmRequest = (
+    CreateVm
+    | DeleteVm
+    | StartVm
+    | StopVm
+    | SaveVm
+    | DiscardState
+    | StopGroup
+    | ExportVm
+    | ImportVm
+    | CancelTransfer
+    | SetCompatible
+)
+
+
+# ---- Forecasts
+
+
+WINDOW_S_MAX = 30.0
+
+
+@dataclass(frozen=True, slots=True)
+class EstimateVm:
+    """What would a migration of a running VM cost? Without a `target` placement chooses one,
+    without a `policy` all are looked at. The guest is watched for windows of up to `window_s`;
+    None is about as long as the first pass will take.
+    """
+
+    vm: VmName
+    target: NodeName | None = None
+    policy: str = ""
+    travel: tuple[tuple[str, Any], ...] = ()
+    window_s: float | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class EstimateDrain:
+    """What would it cost to move all VMs away from `node`?"""
+
+    node: NodeName
+
+
+EstimateRequest = EstimateVm | EstimateDrain
+
+
+# ---- Validation
+
+
+@dataclass(frozen=True, slots=True)
+class ValidateNodes:
+    """Test these nodes (Test-Cluster); a member of the cluster brings all others along. Without
+    `nodes` it is all members, or all that wait for a cluster. `include` and `ignore` name tests and
+    categories.
+    """
+
+    nodes: tuple[NodeName, ...] = ()
+    include: tuple[str, ...] = ()
+    ignore: tuple[str, ...] = ()
+    report: str = ""
+    """What the report is to be called; empty: by the time."""
+
+
+@dataclass(frozen=True, slots=True)
+class CancelValidation:
+    validation: int
+
+
+ValidationRequest = ValidateNodes | CancelValidation
+
+
+# ---- Request unions and responses
 
 StorageRequest = (
     MoveVmStorage
