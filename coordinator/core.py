@@ -6,6 +6,7 @@ from typing import assert_never
 from coordinator import dispatch
 from coordinator.actions import Action, CloseLink
 from coordinator.config import CoordinatorConfig
+from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
 from coordinator.events import (
     Answered,
@@ -22,22 +23,21 @@ from coordinator.events import (
     Tick,
     WorkId,
 )
-from coordinator.groups.failback import Failback
 from coordinator.groups.reconciler import Tending
 from coordinator.leadership import hello_checks, leading, staleness
 from coordinator.leadership.db_copy import CopyKeeper
 from coordinator.leadership.db_restore import Revival
 from coordinator.leadership.leading import Leading, Phase
-from coordinator.leadership.registration import Reception
 from coordinator.membership import removing, views
-from coordinator.membership.agents import Agent
 from coordinator.membership.forming import Form
-from coordinator.membership.properties import Configure
 from coordinator.migration.draining import Draining
+from coordinator.migration.failback import Failback
 from coordinator.migration.orchestrator import Conductor
 from coordinator.networks.network_watch import NetworkWatch
 from coordinator.on_commit import Aftermath, NodeAnswer
+from coordinator.properties import Configure
 from coordinator.quorum import force
+from coordinator.registration import Reception
 from coordinator.requests import Declined, ForceQuorum, Request, Unknown
 from coordinator.status.snapshot import Picture, picture_of
 from coordinator.storage.disks.reconciler import DiskWatch

@@ -12,17 +12,18 @@ from coordinator.groups.operations import (
     hashable,
 )
 from coordinator.groups.saving import Discard, Save, TakeOffline
+from coordinator.groups.transfers import EndTransfer, Export, Import
 from coordinator.membership.evicting import Evict
 from coordinator.membership.forming import Form, Join
 from coordinator.membership.installations import Install
 from coordinator.membership.pauses import Pause, Resume
-from coordinator.membership.properties import Configure
 from coordinator.membership.removing import RemoveAll
 from coordinator.membership.stopping import Start, Stop
 from coordinator.migration.attempts import Abort, Open
 from coordinator.migration.estimates import Estimate
 from coordinator.migration.limiting import SetLimit
 from coordinator.networks.network_plans import ChangeNetwork, OrderMigration
+from coordinator.properties import Configure
 from coordinator.quorum.force import NotForced
 from coordinator.quorum.reconfigure import ChangeQuorum, Weigh
 from coordinator.requests import (
@@ -80,7 +81,6 @@ from coordinator.requests import (
 from coordinator.storage.disks.fence_override import Exempt
 from coordinator.storage.disks.plans import AddDisk, MoveDisk, RemoveDisk, SetMaintenance
 from coordinator.storage.vm.moves import AbortMove, OpenMove
-from coordinator.storage.vm.transfers import EndTransfer, Export, Import
 from coordinator.storage.volumes.checks import AskCheck
 from coordinator.storage.volumes.plans import AddVolume, RemoveVolume, RenameVolume, SetRedirected
 from coordinator.txn.state import Scene

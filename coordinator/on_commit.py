@@ -2,6 +2,7 @@
 
 from coordinator import dispatch
 from coordinator.actions import PublishProgress
+from coordinator.connectivity.agents import Agent
 from coordinator.events import RequestId
 from coordinator.groups.lifecycle import Create, Remove, TurnOff, TurnOn
 from coordinator.groups.operations import FailOnPurpose, Relocate, resource_named
@@ -9,12 +10,11 @@ from coordinator.groups.ownership import FailOver, Give, RaiseEpoch
 from coordinator.groups.reconciler import Tending
 from coordinator.groups.saving import Discard, GoOn, NotSaved, Save, TakeOffline
 from coordinator.groups.stops import TakeStopped
-from coordinator.membership.agents import Agent
+from coordinator.groups.transfers import Export, Import
 from coordinator.membership.evicting import Evict
 from coordinator.membership.forming import Form, Join
 from coordinator.membership.installations import Install, Installations
 from coordinator.membership.pauses import EndDrain, Pause, Resume
-from coordinator.membership.properties import Configure
 from coordinator.membership.removing import RemoveAll, last_removed
 from coordinator.membership.views import MarkHeld
 from coordinator.migration.attempts import Abort, Close, Commit, Open
@@ -22,9 +22,9 @@ from coordinator.migration.draining import Draining
 from coordinator.migration.estimates import Estimate
 from coordinator.migration.orchestrator import Conductor
 from coordinator.migration.waiting import Begin, Waiting
+from coordinator.properties import Configure
 from coordinator.quorum.force import Force
 from coordinator.requests import Accepted, Declined, Unknown
-from coordinator.storage.vm.transfers import Export, Import
 from coordinator.store.rows import CLUSTER, VIEW
 from coordinator.txn.context import Desk
 from coordinator.txn.writer import Draft, Plan

@@ -6,11 +6,11 @@ from typing import Any
 
 from coordinator.groups.restarting import failover_limit
 from coordinator.groups.saving import goes_by_file
-from coordinator.groups.stops import CONFIGURATION, KINDS, MACHINE
+from coordinator.groups.stops import KINDS
 from coordinator.storage.disks import queries
 from coordinator.storage.vm import disks as vm_disks
 from coordinator.store.disk_rows import DiskState
-from coordinator.store.group_rows import GroupRow, ResourceRow
+from coordinator.store.group_rows import CONFIGURATION, MACHINE, GroupRow, ResourceRow
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import Scene
 from protocol.names import GroupState, ResourceState, VmName

@@ -8,7 +8,7 @@ and what was being measured begins anew.
 import enum
 from dataclasses import dataclass, replace
 
-from coordinator.groups.group_properties import IS_ALIVE_MS, LOOKS_ALIVE_MS, NONE
+from coordinator.store.group_properties import IS_ALIVE_MS, LOOKS_ALIVE_MS, NONE
 from coordinator.store.group_rows import ResourceRow
 from protocol.messages import VmReport
 from protocol.names import PAGE_BYTES, Epoch, Hold, Incarnation, Workload

@@ -2,9 +2,10 @@
 
 from dataclasses import dataclass, replace
 
+from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.groups import processors
+from coordinator.groups import create_on_disk, processors, vm_checks
 from coordinator.groups.ownership import (
     cleaning_up,
     given,
@@ -15,10 +16,9 @@ from coordinator.groups.ownership import (
 )
 from coordinator.groups.placement import free_bytes
 from coordinator.groups.restarting import fresh
-from coordinator.migration import admission
 from coordinator.networks.vm_addresses import with_address
 from coordinator.requests import CreateVm, Declined
-from coordinator.storage.vm import delete_cleanup, disk_plans, files, requirements
+from coordinator.storage.vm import delete_cleanup, files, requirements
 from coordinator.storage.volumes.placement import proposed
 from coordinator.store.disk_rows import disk_key
 from coordinator.store.group_rows import GroupRow, group_key
@@ -55,12 +55,12 @@ class Create:
         body = self.body
         if scene.book.cluster is None:
             return no_cluster()
-        if refusal := admission.check_vm_name(body.vm):
+        if refusal := vm_checks.check_vm_name(body.vm):
             return refusal
         if body.vm in scene.book.vms:
             sentence = f"A VM {body.vm!r} exists already: choose another name."
             return Declined(409, "vm-exists", sentence)
-        if refusal := admission.check_spec(scene, body.spec) or files.check_place(body):
+        if refusal := vm_checks.check_spec(scene, body.spec) or files.check_place(body):
             return refusal
         spec = with_address(scene, body.spec)
         if isinstance(spec, Declined):
@@ -72,7 +72,7 @@ class Create:
         if isinstance(spec, Declined):
             return spec
         body = replace(body, spec=spec)
-        node = admission.node_for_new_vm(scene, body)
+        node = vm_checks.node_for_new_vm(scene, body)
         if isinstance(node, Declined):
             return node
         earlier = scene.book.deleted.get(body.vm)
@@ -94,19 +94,19 @@ class Create:
 
     def _on_disk(self, scene: Scene, body: CreateVm) -> Draft | Declined:
         """With a disk from Available Storage. The VM starts once that is online on its node."""
-        disk = disk_plans.wanted_disk(scene, body)
+        disk = create_on_disk.wanted_disk(scene, body)
         if isinstance(disk, Declined):
             return disk
-        node = disk_plans.node_for(scene, body, disk)
+        node = create_on_disk.node_for(scene, body, disk)
         if isinstance(node, Declined):
             return node
         earlier = scene.book.deleted.get(body.vm)
         if earlier is not None and (refusal := delete_cleanup.check_gone(scene, earlier)):
             return refusal
         epoch = Epoch(0) if earlier is None else earlier.epoch
-        spec = disk_plans.on_disk(body.spec, disk)
+        spec = create_on_disk.on_disk(body.spec, disk)
         row = VmRow(body.vm, spec, owner=node, epoch=epoch, on=body.start)
-        taken = disk_plans.in_group(scene, disk, node)
+        taken = create_on_disk.in_group(scene, disk, node)
         group = replace(scene.book.group(body.vm), move_to=node if body.start else None)
         notes = (
             entries.group_created(body.vm, node),
@@ -134,11 +134,11 @@ class Remove:
     def draft(self, scene: Scene) -> Draft | Declined:
         vm = scene.book.vms.get(self.vm)
         if vm is None:
-            return admission.unknown_vm(scene, self.vm)
+            return preconditions.unknown_vm(scene, self.vm)
         if (vm.on and not vm.failed) or vm.live:
             sentence = f"VM {vm.name} is not off: stop it and wait until it is Offline."
             return Declined(409, "vm-on", sentence)
-        if refusal := admission.check_at_rest(vm):
+        if refusal := preconditions.check_at_rest(vm):
             return refusal
         if vm.spec.saved is not None and vm.spec.saved.node:
             sentence = f"Node {vm.owner} has the saved state of VM {vm.name}: discard it first."
@@ -162,11 +162,11 @@ class TurnOn:
     def draft(self, scene: Scene) -> Draft | Declined:
         vm = scene.book.vms.get(self.vm)
         if vm is None:
-            return admission.unknown_vm(scene, self.vm)
+            return preconditions.unknown_vm(scene, self.vm)
         if vm.on and not vm.failed:
             sentence = f"VM {vm.name} is on already."
             return Declined(409, "vm-on", sentence)
-        if refusal := admission.check_not_copied(vm):
+        if refusal := preconditions.check_not_copied(vm):
             return refusal
         wanted = replace(vm, on=True, failed="", waiting="")
         group = wished(fresh(scene.book.group(vm.name)))
@@ -174,7 +174,7 @@ class TurnOn:
             # It is still being stopped: it starts anew once it has.
             return Draft(puts=((vm_key(vm.name), wanted.data()), *group_puts(scene, group)))
         busy = vm.owner in cleaning_up(scene, vm.name)
-        stays = not busy and admission.check_receiving(scene, vm.owner) is None
+        stays = not busy and vm_checks.check_receiving(scene, vm.owner) is None
         roomy = stays and free_bytes(scene, vm.owner) >= 0 and group.may_be_on(vm.owner)
         roomy = roomy and requirements.may_run(scene, vm.owner, vm.spec)
         roomy = roomy and processors.fits(scene, vm.owner, vm)
@@ -207,11 +207,11 @@ class TurnOff:
     def draft(self, scene: Scene) -> Draft | Declined:
         vm = scene.book.vms.get(self.vm)
         if vm is None:
-            return admission.unknown_vm(scene, self.vm)
+            return preconditions.unknown_vm(scene, self.vm)
         if not vm.on and not (vm.live and vm.saves):
             sentence = f"VM {vm.name} is off already, or about to be."
             return Declined(409, "vm-off", sentence)
-        if refusal := admission.check_at_rest(vm):
+        if refusal := preconditions.check_at_rest(vm):
             return refusal
         row = replace(vm, on=False, failed="", waiting="", saves=False)
         note = entries.group_going_offline(vm.name, vm.owner, vm.epoch)
@@ -230,7 +230,7 @@ class LimitProcessor:
     def draft(self, scene: Scene) -> Draft | Declined:
         vm = scene.book.vms.get(self.vm)
         if vm is None:
-            return admission.unknown_vm(scene, self.vm)
+            return preconditions.unknown_vm(scene, self.vm)
         if (vm.on and not vm.failed) or vm.live:
             sentence = (
                 f"VM {vm.name} is not off, and what it uses of a processor changes only while it"
@@ -243,7 +243,7 @@ class LimitProcessor:
                 " and stop it, or discard its saved state."
             )
             return Declined(409, "vm-saved", sentence)
-        if refusal := admission.check_not_copied(vm):
+        if refusal := preconditions.check_not_copied(vm):
             return refusal
         row = replace(vm, spec=replace(vm.spec, compatible=self.compatible))
         words = f"compatible = {'on' if self.compatible else 'off'}"

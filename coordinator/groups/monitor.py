@@ -2,11 +2,10 @@
 
 from dataclasses import dataclass
 
+from coordinator.connectivity.agents import Agent
 from coordinator.groups import health
 from coordinator.groups.health import Limits, Phase, Sick, Sight, Stuck, Watched
-from coordinator.groups.stops import MACHINE
-from coordinator.membership.agents import Agent
-from coordinator.store.group_rows import ResourceRow
+from coordinator.store.group_rows import MACHINE, ResourceRow
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import Scene
 from protocol.names import Epoch, Incarnation, VmName

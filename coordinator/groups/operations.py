@@ -4,18 +4,25 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
+from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.groups import processors, saving
-from coordinator.groups.group_properties import GROUP, RESOURCE, Value, checked
+from coordinator.groups import processors, saving, vm_checks
 from coordinator.groups.ownership import cleaning_up
 from coordinator.groups.placement import best_node, fitting
-from coordinator.groups.stops import CONFIGURATION, KINDS, MACHINE
-from coordinator.migration import admission
+from coordinator.groups.stops import KINDS
 from coordinator.networks import switches
 from coordinator.requests import Declined
 from coordinator.storage.vm import requirements
-from coordinator.store.group_rows import GroupRow, ResourceRow, Settings, group_key
+from coordinator.store.group_properties import GROUP, RESOURCE, Value, checked
+from coordinator.store.group_rows import (
+    CONFIGURATION,
+    MACHINE,
+    GroupRow,
+    ResourceRow,
+    Settings,
+    group_key,
+)
 from coordinator.store.rows import VIEW, VmRow, vm_key
 from coordinator.txn.state import Scene
 from coordinator.txn.writer import Draft
@@ -161,7 +168,7 @@ class Relocate:
         vm = scene.book.vms.get(self.group)
         if vm is None:
             return unknown_group(scene, self.group)
-        if refusal := admission.check_at_rest(vm):
+        if refusal := preconditions.check_at_rest(vm):
             return refusal
         node = self._target(scene, vm)
         if isinstance(node, Declined):
@@ -193,13 +200,13 @@ class Relocate:
         if by_file:
             avoid |= processors.without(scene, vm.spec)
         if self.node is None:
-            return best_node(scene, size, avoid, None, group) or admission.no_room(scene, size)
+            return best_node(scene, size, avoid, None, group) or vm_checks.no_room(scene, size)
         if self.node not in scene.book.nodes:
-            return admission.unknown_node(scene, self.node)
+            return preconditions.unknown_node(scene, self.node)
         if self.node == vm.owner:
             sentence = f"Group {vm.name} is on node {vm.owner} already: choose another node."
             return Declined(409, "same-node", sentence)
-        if refusal := admission.check_receiving(scene, self.node):
+        if refusal := vm_checks.check_receiving(scene, self.node):
             return refusal
         if refusal := switches.check(scene, self.node, vm.name, vm.spec):
             return refusal
@@ -210,7 +217,7 @@ class Relocate:
             sentence = f"Node {self.node} is no possible owner of the resources of {vm.name}."
             return Declined(409, "not-possible-owner", sentence)
         if self.node not in fitting(scene, size, replace(group, settings=()), avoid):
-            return admission.too_little(scene, self.node, size)
+            return vm_checks.too_little(scene, self.node, size)
         return self.node
 
     def answer(self, scene: Scene) -> dict[str, Any]:
@@ -235,7 +242,7 @@ class FailOnPurpose:
         if not (vm.on and vm.live):
             sentence = f"Resource {self.resource} is not online: start group {vm.name} first."
             return Declined(409, "vm-off", sentence)
-        if refusal := admission.check_at_rest(vm):
+        if refusal := preconditions.check_at_rest(vm):
             return refusal
         if scene.agents.living(vm.owner, vm.owner_incarnation) is None:
             sentence = f"Node {vm.owner}, where {vm.name} is, is not connected: wait until it is."

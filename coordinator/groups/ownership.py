@@ -7,17 +7,16 @@ it stopped, or a view holds without that one.
 from dataclasses import dataclass, replace
 from typing import Any
 
+from coordinator import properties
 from coordinator.eventlog import entries
 from coordinator.eventlog.entries import Note
 from coordinator.groups import processors
 from coordinator.groups.placement import best_node, fitting
-from coordinator.leadership.hello_checks import LEAP_MAX
-from coordinator.membership import properties
 from coordinator.networks import switches
 from coordinator.storage.vm import moves, requirements
 from coordinator.store.group_rows import GroupRow, group_key
 from coordinator.store.rows import VIEW, AttemptRow, VmRow, attempt_key, vm_key
-from coordinator.txn.state import Scene
+from coordinator.txn.state import LEAP_MAX, Scene
 from coordinator.txn.writer import Draft
 from protocol.names import (
     Decision,

@@ -1,14 +1,15 @@
 """Keeps each VM on its way to what its row wants, whatever was lost on the way there."""
 
+from coordinator.connectivity.agents import Agent
 from coordinator.groups import saving
 from coordinator.groups.monitor import Ill, Watching
 from coordinator.groups.ownership import FailOver, Give, RaiseEpoch
 from coordinator.groups.saving import GoOn, NotSaved
 from coordinator.groups.starts import Starts
-from coordinator.groups.stops import MACHINE, Deadlocked, Retry, TakeStopped
-from coordinator.membership.agents import Agent
+from coordinator.groups.stops import Deadlocked, Retry, TakeStopped
+from coordinator.groups.transfer_reconciler import TransferWatch
 from coordinator.storage.vm import disks
-from coordinator.storage.vm.transfer_reconciler import TransferWatch
+from coordinator.store.group_rows import MACHINE
 from coordinator.store.rows import VmRow
 from coordinator.txn.context import Desk
 from protocol.messages import (

@@ -6,7 +6,7 @@ Pure: settings, counts and the wall-clock time go in. The names are those of the
 import enum
 from dataclasses import dataclass, replace
 
-from coordinator.groups.group_properties import NONE
+from coordinator.store.group_properties import NONE
 from coordinator.store.group_rows import GroupRow, ResourceRow
 
 

@@ -7,13 +7,13 @@ because the guest's disks go on, too.
 
 from dataclasses import dataclass, replace
 
+from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.groups.group_properties import OfflineAction
 from coordinator.groups.lifecycle import TurnOff, wished
 from coordinator.groups.ownership import group_puts
-from coordinator.migration import admission
 from coordinator.requests import Declined
+from coordinator.store.group_properties import OfflineAction
 from coordinator.store.group_rows import GroupRow
 from coordinator.store.rows import VIEW, VmRow, vm_key
 from coordinator.txn.state import Scene
@@ -41,7 +41,7 @@ class Save:
     def draft(self, scene: Scene) -> Draft | Declined:
         vm = scene.book.vms.get(self.vm)
         if vm is None:
-            return admission.unknown_vm(scene, self.vm)
+            return preconditions.unknown_vm(scene, self.vm)
         if refusal := _check_runs(scene, vm):
             return refusal
         row = replace(vm, on=False, waiting="", saves=True)
@@ -54,11 +54,11 @@ def _check_runs(scene: Scene, vm: VmRow) -> Declined | None:
     if not (vm.on and vm.live) or vm.failed:
         sentence = f"VM {vm.name} does not run, so there is no memory to save: start it first."
         return Declined(409, "vm-off", sentence)
-    if refusal := admission.check_at_rest(vm) or admission.check_files_rest(vm):
+    if refusal := preconditions.check_at_rest(vm) or preconditions.check_files_rest(vm):
         return refusal
     owner = scene.agents.living(vm.owner, vm.owner_incarnation)
     if owner is None:
-        return admission.source_away(vm)
+        return preconditions.source_away(vm)
     if not owner.online_at(vm.name, vm.epoch):
         sentence = f"VM {vm.name} is not online yet: wait until it is before you save it."
         return Declined(409, "vm-pending", sentence)
@@ -140,14 +140,14 @@ class Discard:
     def draft(self, scene: Scene) -> Draft | Declined:
         vm = scene.book.vms.get(self.vm)
         if vm is None:
-            return admission.unknown_vm(scene, self.vm)
+            return preconditions.unknown_vm(scene, self.vm)
         if vm.spec.saved is None:
             sentence = f"VM {vm.name} has no saved state: there is nothing to discard."
             return Declined(409, "not-saved", sentence)
         if vm.live or (vm.on and not vm.failed):
             sentence = f"VM {vm.name} is going on with its saved state: stop it first."
             return Declined(409, "vm-on", sentence)
-        if refusal := admission.check_not_copied(vm):
+        if refusal := preconditions.check_not_copied(vm):
             return refusal
         row = replace(vm, spec=replace(vm.spec, saved=None), on=False, failed="", waiting="")
         note = entries.discarded(vm.name, vm.owner)

@@ -1,6 +1,6 @@
 """At most 32 VMs start on a node at once; the others wait in the order in which they came."""
 
-from coordinator.membership.agents import Agent
+from coordinator.connectivity.agents import Agent
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import Scene
 from protocol.names import Hold, NodeName, VmName

@@ -15,14 +15,11 @@ from coordinator.groups.ownership import (
 from coordinator.groups.placement import next_node
 from coordinator.groups.restarting import Remedy, forgiven, judge
 from coordinator.storage.vm import requirements
-from coordinator.store.group_rows import GroupRow
+from coordinator.store.group_rows import CONFIGURATION, MACHINE, GroupRow
 from coordinator.store.rows import VIEW, VmRow, vm_key
 from coordinator.txn.state import Scene
 from coordinator.txn.writer import Draft
 from protocol.names import Epoch, Incarnation, NodeName, SavedState, VmName
-
-MACHINE, CONFIGURATION = "machine", "configuration"
-"""The two resources of a group, as its row names them."""
 
 KINDS = {
     MACHINE: "Virtual Machine",

@@ -2,8 +2,8 @@
 
 from dataclasses import dataclass
 
+from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
-from coordinator.membership.agents import Agent
 from coordinator.quorum.arbitration import holders, vote_configs
 from coordinator.store import database
 from coordinator.store.cache import Book

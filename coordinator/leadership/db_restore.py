@@ -8,13 +8,13 @@ that was decided after it can be unknown. Anything else is a refusal, as it is w
 
 from collections.abc import Callable
 
+from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
 from coordinator.eventlog.entries import Note
 from coordinator.leadership import staleness
 from coordinator.leadership.db_import import Import, imports
 from coordinator.leadership.db_restore_checks import Missing, Useless, judged
 from coordinator.leadership.hello_checks import may_bring_database
-from coordinator.membership.agents import Agent
 from coordinator.quorum.arbitration import HOLDING
 from coordinator.store.database import Damaged, Snapshot, unpacked
 from coordinator.txn.context import Desk, Tell

@@ -8,12 +8,11 @@ a node of it; all who could have been given anything are heard; and what they ru
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from coordinator.connectivity.agents import Agent
 from coordinator.leadership import staleness
-from coordinator.leadership.hello_checks import LEAP_MAX
-from coordinator.membership.agents import Agent
 from coordinator.store.cache import Book
 from coordinator.store.database import Snapshot
-from coordinator.txn.state import Scene
+from coordinator.txn.state import LEAP_MAX, Scene
 from protocol.names import NodeName, VmName
 
 

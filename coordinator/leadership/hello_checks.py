@@ -3,14 +3,9 @@
 import ipaddress
 
 from coordinator.quorum.arbitration import vote_configs
-from coordinator.txn.state import Scene
+from coordinator.txn.state import LEAP_MAX, Scene
 from protocol.messages import Evicted, Hello, TurnedAway, WitnessStatus
 from protocol.names import WitnessKind
-
-LEAP_MAX = 1_000_000
-"""How far a number that a node tells of may lie above the store's own. A backup that was put back
-lacks some; a number further up was never given out, and all that follow would soon be too long.
-"""
 
 
 def belongs(scene: Scene, hello: Hello) -> bool:

@@ -5,8 +5,8 @@ store's own means that the store was put back from a backup. Then a quorum of no
 start above everything: who is missing may live by what the store has lost.
 """
 
+from coordinator.connectivity.agents import Agent
 from coordinator.leadership import hello_checks
-from coordinator.membership.agents import Agent
 from coordinator.quorum.arbitration import vote_configs
 from coordinator.txn.state import Scene
 from protocol.names import NodeName, ViewNumber

@@ -1,1 +1,1 @@
-"""Nodes: their agents, the views that they belong to, and how they come and go."""
+"""Cluster membership: views, and adding, pausing, stopping and evicting nodes."""

@@ -3,17 +3,17 @@
 import math
 from dataclasses import dataclass, replace
 
+from coordinator import preconditions, properties
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.groups.placement import best_node
-from coordinator.membership import properties
-from coordinator.membership.views import OPERATOR_EVICTED, left_by, next_number
-from coordinator.migration import admission
+from coordinator.membership.views import OPERATOR_EVICTED
 from coordinator.quorum import assignment as votes
 from coordinator.requests import Declined
 from coordinator.store.rows import VIEW, Dropped, ViewRow, VmRow, node_key, vm_key
 from coordinator.store.tombstones import EvictedRow, evicted_key
 from coordinator.txn.state import Scene
+from coordinator.txn.view_history import left_by, next_number
 from coordinator.txn.writer import Draft
 from protocol.names import NodeName, NodeState, View
 
@@ -57,7 +57,7 @@ def check_evictable(scene: Scene, node: NodeName) -> Declined | None:
     """Why `node` cannot be evicted now; what would help first comes first."""
     row, book = scene.book.view, scene.book
     if row is None or node not in book.nodes:
-        return admission.unknown_node(scene, node)
+        return preconditions.unknown_node(scene, node)
     if len(book.nodes) == 1:
         sentence = f"Node {node} is the last of the cluster (5939): remove the cluster instead."
         return Declined(409, "last-node", sentence)
@@ -65,7 +65,7 @@ def check_evictable(scene: Scene, node: NodeName) -> Declined | None:
     if running and scene.node_state(node) is not NodeState.DOWN:
         sentence = f"Node {node} runs {', '.join(running)}: drain it before you evict it."
         return Declined(409, "node-owns-groups", sentence)
-    if refusal := admission.check_idle(scene, node):
+    if refusal := preconditions.check_idle(scene, node):
         return refusal
     if not row.holds or scene.now < scene.calm_until:
         sentence = "The membership is changing just now: ask again in some seconds."

@@ -4,9 +4,9 @@ from dataclasses import dataclass
 
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
+from coordinator.membership import validation_check
 from coordinator.membership.evicting import check_delay
 from coordinator.membership.installations import why_unfit
-from coordinator.membership.views import next_number
 from coordinator.networks.networks import as_member, is_reachable
 from coordinator.quorum.assignment import (
     WITNESS_OF,
@@ -21,8 +21,8 @@ from coordinator.requests import Declined, FormCluster
 from coordinator.store.rows import CLUSTER, VIEW, ClusterRow, NodeRow, ViewRow, node_key
 from coordinator.store.tombstones import evicted_key
 from coordinator.txn.state import Scene
+from coordinator.txn.view_history import next_number
 from coordinator.txn.writer import Draft
-from coordinator.validation import deciding
 from protocol.names import NodeName, Personality, QuorumMode, View, Witness
 
 
@@ -37,8 +37,8 @@ class Form:
         if refusal := self._refusal(scene):
             return refusal
         body, names = self.body, tuple(sorted(self.body.nodes))
-        judged = deciding.last_of(scene, names)
-        report, result = deciding.kept(judged)
+        judged = validation_check.last_of(scene, names)
+        report, result = validation_check.kept(judged)
         cluster = ClusterRow(
             scene.config.cluster_id(body.name, scene.term),
             body.name,
@@ -66,7 +66,7 @@ class Form:
         )
         puts = [(CLUSTER, cluster.data()), (VIEW, view.data())]
         puts += [(node_key(node.name), node.data()) for node in nodes]
-        notes = [entries.cluster_formed(body.name, names, deciding.told(judged))]
+        notes = [entries.cluster_formed(body.name, names, validation_check.told(judged))]
         if witness is None and len(names) % 2 == 0:
             notes.append(entries.witness_wanting(len(names)))
         return Draft(puts=tuple(puts), notes=tuple(notes))
@@ -95,7 +95,9 @@ class Form:
         for name in names:
             if refusal := check_available(scene, name):
                 return refusal
-        if refusal := deciding.check_decided(deciding.last_of(scene, names), self.body.force):
+        if refusal := validation_check.check_decided(
+            validation_check.last_of(scene, names), self.body.force
+        ):
             return refusal
         mode, witness = _mode_of(self.body)
         if refusal := why_mode_unfit(mode, witness):
@@ -129,8 +131,8 @@ class Join:
             return Declined(409, "node-exists", sentence)
         if refusal := check_available(scene, self.node) or check_delay(scene, self.node):
             return refusal
-        judged = deciding.last_of(scene, {*scene.book.nodes, self.node})
-        if refusal := deciding.check_decided(judged, self.force):
+        judged = validation_check.last_of(scene, {*scene.book.nodes, self.node})
+        if refusal := validation_check.check_decided(judged, self.force):
             return refusal
         agent = scene.agents.at(self.node)
         assert agent is not None
@@ -148,7 +150,7 @@ class Join:
         )
         ids = {known.id for known in scene.book.nodes.values()}
         free = next(number for number in range(1, len(ids) + 2) if number not in ids)
-        report, result = deciding.kept(judged)
+        report, result = validation_check.kept(judged)
         node = NodeRow(
             self.node,
             agent.hello.memory_bytes,
@@ -161,7 +163,7 @@ class Join:
             relies=(CLUSTER,),
             puts=((VIEW, view.data()), (node_key(self.node), node.data())),
             deletes=(evicted_key(self.node),) if self.node in scene.book.evicted else (),
-            notes=(entries.node_configured(self.node, deciding.told(judged)),),
+            notes=(entries.node_configured(self.node, validation_check.told(judged)),),
         )
 
 

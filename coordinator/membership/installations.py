@@ -2,9 +2,9 @@
 
 from dataclasses import dataclass
 
+from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.membership.agents import Agent
 from coordinator.requests import Accepted, Declined, SetInstallation, Unknown
 from coordinator.txn.context import Desk, Tell
 from coordinator.txn.state import Scene

@@ -2,8 +2,8 @@
 
 from collections.abc import Set
 
-from coordinator.membership import properties
-from coordinator.membership.regroup import Pattern, Peer, is_whole
+from coordinator import properties
+from coordinator.connectivity.regroup import Pattern, Peer, is_whole
 from coordinator.quorum import arbitration
 from coordinator.txn.state import Scene
 from protocol.names import Member, NetworkName, NodeName, Timing, VoteConfig

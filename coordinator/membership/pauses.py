@@ -1,15 +1,12 @@
-"""Pausing and draining nodes: the rows, and which VM a drain moves next."""
+"""The transactions that pause and resume a node and end its drain."""
 
-from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
+from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.migration import admission
 from coordinator.requests import Declined
-from coordinator.storage.disks import queries
-from coordinator.storage.vm import requirements
-from coordinator.store.rows import NodeRow, node_key
+from coordinator.store.rows import node_key
 from coordinator.txn.state import Scene
 from coordinator.txn.writer import Draft
 from protocol.names import NodeName, NodeState, VmName
@@ -26,7 +23,7 @@ class Pause:
     def draft(self, scene: Scene) -> Draft | Declined:
         row = scene.book.nodes.get(self.node)
         if row is None:
-            return admission.unknown_node(scene, self.node)
+            return preconditions.unknown_node(scene, self.node)
         state = scene.node_state(self.node)
         if state not in (NodeState.UP, NodeState.PAUSED):
             sentence = f"Node {self.node} is {state.value}: only a node that is Up can be paused."
@@ -49,7 +46,7 @@ class Resume:
     def draft(self, scene: Scene) -> Draft | Declined:
         row = scene.book.nodes.get(self.node)
         if row is None:
-            return admission.unknown_node(scene, self.node)
+            return preconditions.unknown_node(scene, self.node)
         if not row.paused:
             sentence = f"Node {self.node} is not paused: there is nothing to resume."
             return Declined(409, "node-not-paused", sentence)
@@ -77,29 +74,3 @@ def still_on(scene: Scene, node: NodeName) -> tuple[VmName, ...]:
     """VMs that run, or are meant to, on `node`."""
     rows = scene.book.vms.values()
     return tuple(sorted(vm.name for vm in rows if vm.owner == node and vm.on and vm.live))
-
-
-def next_to_move(
-    scene: Scene, row: NodeRow, tries: Mapping[VmName, int]
-) -> VmName | EndDrain | None:
-    """The next VM of a draining node that can go now; EndDrain when none ever will; None: wait.
-
-    What is not highly available stays, and is told of when the drain ends. Disks go first: a VM
-    whose volume changes hands while it moves would wait at the worst moment.
-    """
-    held = scene.held
-    life = None if held is None else held.incarnation_of(row.name)
-    if life is not None and queries.holds_back(scene, life):
-        return None
-    candidates = [
-        vm
-        for vm in still_on(scene, row.name)
-        if tries.get(vm, 0) < scene.config.drain_tries
-        and requirements.only_node(scene, scene.book.vms[vm]) is None
-    ]
-    if not candidates:
-        return None if admission.taking_part(scene, row.name) else EndDrain(row.name)
-    for vm in candidates:
-        if not isinstance(admission.migration_target(scene, vm, None), Declined):
-            return vm
-    return None

@@ -7,9 +7,9 @@ connected, is shown Down, and is in no view until the node is started again.
 
 from dataclasses import dataclass, replace
 
+from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.migration import admission
 from coordinator.quorum import assignment as votes
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries
@@ -55,11 +55,11 @@ class Stop:
     def draft(self, scene: Scene) -> Draft | Declined:
         row = scene.book.nodes.get(self.node)
         if row is None:
-            return admission.unknown_node(scene, self.node)
+            return preconditions.unknown_node(scene, self.node)
         if row.stopped:
             sentence = f"Node {self.node} is stopped already: start it first."
             return Declined(409, "node-stopped", sentence)
-        refusal = check_votes(scene, self.node) or admission.check_idle(scene, self.node)
+        refusal = check_votes(scene, self.node) or preconditions.check_idle(scene, self.node)
         if refusal is not None:
             return refusal
         stopped = replace(row, stopped=True, draining=False)
@@ -91,7 +91,7 @@ class Start:
     def draft(self, scene: Scene) -> Draft | Declined:
         row = scene.book.nodes.get(self.node)
         if row is None:
-            return admission.unknown_node(scene, self.node)
+            return preconditions.unknown_node(scene, self.node)
         if not row.stopped:
             sentence = f"Node {self.node} is not stopped: there is nothing to start."
             return Declined(409, "node-not-stopped", sentence)

@@ -1,11 +1,11 @@
 """Membership: who belongs into the next view, and the transactions that write views."""
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 
+from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
 from coordinator.membership import links
-from coordinator.membership.agents import Agent
 from coordinator.membership.stopping import OPERATOR_STOPPED, why_leaving
 from coordinator.networks.networks import as_member, is_reachable
 from coordinator.quorum import arbitration, majority
@@ -13,13 +13,12 @@ from coordinator.quorum.arbitration import vote_configs
 from coordinator.quorum.assignment import next_index
 from coordinator.store.rows import VIEW, Dropped, ViewRow
 from coordinator.txn.state import Scene
+from coordinator.txn.view_history import left_by, next_number
 from coordinator.txn.writer import Draft
-from protocol.names import Incarnation, Member, NodeName, View, ViewNumber, VoteConfig
+from protocol.names import Member, NodeName, View, ViewNumber, VoteConfig
 
 LINKS_BROKEN = "its links to members that stay are broken"
 OPERATOR_EVICTED = "an operator has evicted it"
-LEFT_MAX = 512
-"""How many incarnations that left are remembered; each restart of an agent makes one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -203,21 +202,6 @@ def comes_to_hold(scene: Scene) -> bool:
         majority.has_quorum(config, acked, witness_acked(scene, row.view, config))
         for config in vote_configs(scene)
     )
-
-
-def next_number(scene: Scene) -> ViewNumber:
-    """Above every view that the store or any agent has told of."""
-    row = scene.book.view
-    known = 0 if row is None else row.view.number
-    return ViewNumber(max(known, scene.highest_view) + 1)
-
-
-def left_by(row: ViewRow, members: Iterable[Member]) -> tuple[Incarnation, ...]:
-    """All who were in a held view and are not among `members`, the newest last."""
-    staying = {member.incarnation for member in members}
-    before = () if row.held is None else row.held.members
-    gone = [member.incarnation for member in before if member.incarnation not in staying]
-    return tuple(dict.fromkeys([*row.left, *gone]))[-LEFT_MAX:]
 
 
 @dataclass(frozen=True, slots=True)

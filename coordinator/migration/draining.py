@@ -1,11 +1,18 @@
 """Carries on the drains: as many VMs at once as there are places, each tried a few times."""
 
-from coordinator.membership.pauses import EndDrain, next_to_move, still_on
+from collections.abc import Mapping
+
+from coordinator import preconditions
+from coordinator.membership.pauses import EndDrain, still_on
+from coordinator.migration import admission
 from coordinator.migration.admission import migration_target
 from coordinator.migration.attempts import Open
 from coordinator.requests import Declined
+from coordinator.storage.disks import queries
+from coordinator.storage.vm import requirements
 from coordinator.store.rows import NodeRow
 from coordinator.txn.context import Desk
+from coordinator.txn.state import Scene
 from protocol.names import NodeName, Verify, VmName
 
 WITHOUT_PLACE = frozenset({"no-memory", "no-switch", "other-processor"})
@@ -50,3 +57,29 @@ class Draining:
             checked = migration_target(self._desk.scene, vm, None)
             if isinstance(checked, Declined) and checked.code in WITHOUT_PLACE:
                 self.opened(vm)
+
+
+def next_to_move(
+    scene: Scene, row: NodeRow, tries: Mapping[VmName, int]
+) -> VmName | EndDrain | None:
+    """The next VM of a draining node that can go now; EndDrain when none ever will; None: wait.
+
+    What is not highly available stays, and is told of when the drain ends. Disks go first: a VM
+    whose volume changes hands while it moves would wait at the worst moment.
+    """
+    held = scene.held
+    life = None if held is None else held.incarnation_of(row.name)
+    if life is not None and queries.holds_back(scene, life):
+        return None
+    candidates = [
+        vm
+        for vm in still_on(scene, row.name)
+        if tries.get(vm, 0) < scene.config.drain_tries
+        and requirements.only_node(scene, scene.book.vms[vm]) is None
+    ]
+    if not candidates:
+        return None if preconditions.taking_part(scene, row.name) else EndDrain(row.name)
+    for vm in candidates:
+        if not isinstance(admission.migration_target(scene, vm, None), Declined):
+            return vm
+    return None

@@ -4,10 +4,11 @@ record of an attempt, or the forecast of a drain.
 
 from dataclasses import dataclass, field, replace
 
+from coordinator import preconditions
+from coordinator.connectivity.agents import Agent
 from coordinator.events import RequestId
-from coordinator.groups import processors
+from coordinator.groups import processors, vm_checks
 from coordinator.groups.placement import best_node
-from coordinator.membership.agents import Agent
 from coordinator.membership.pauses import still_on
 from coordinator.migration import admission, options
 from coordinator.migration.drain_forecast import DrainForecast
@@ -20,6 +21,7 @@ from coordinator.migration.predictions import (
 )
 from coordinator.migration.savings import savings
 from coordinator.requests import Accepted, Declined, EstimateDrain, EstimateVm, Unknown
+from coordinator.storage.vm import requirements
 from coordinator.store.prediction_row import Prediction
 from coordinator.store.rows import AttemptRow, VmRow, attempt_key
 from coordinator.txn.context import Desk
@@ -142,7 +144,7 @@ class Estimates:
         way, why = self._way(vm, target, travel), ForOperator(plan.request, target)
         longest_s = body.window_s or _first_pass_s(vm, way, travel)
         if not self._ask(why, vm, way, policies, travel, longest_s):
-            self.desk.answer(plan.request, admission.source_away(vm))
+            self.desk.answer(plan.request, preconditions.source_away(vm))
 
     def _begin_drain(self, request: RequestId, body: EstimateDrain) -> None:
         scene = self.desk.scene
@@ -158,7 +160,7 @@ class Estimates:
                 limit = rate_limit(scene, vm.owner, target, travel)
                 forecast.wait_for(vm.name, way.setup_s.likely, is_limited=limit > 0)
             else:
-                forecast.stays(vm.name, admission.source_away(vm).sentence)
+                forecast.stays(vm.name, preconditions.source_away(vm).sentence)
         self._drain_told(request)
 
     def _way(self, vm: VmRow, target: NodeName | None, travel: Travel) -> WayAhead:
@@ -267,7 +269,7 @@ def check_vm(scene: Scene, body: EstimateVm) -> Declined | None:
     """Why nothing can be said of this migration."""
     vm = scene.book.vms.get(body.vm)
     if vm is None:
-        return admission.unknown_vm(scene, body.vm)
+        return preconditions.unknown_vm(scene, body.vm)
     travel = options.chosen(scene.book, body.travel)
     off = admission.check_policy(body.policy) or admission.check_travel(travel)
     if off is not None:
@@ -275,22 +277,22 @@ def check_vm(scene: Scene, body: EstimateVm) -> Declined | None:
     if not (vm.on and vm.live) or vm.failed:
         sentence = f"VM {vm.name} is Offline: nothing is written. Start it first."
         return Declined(409, "vm-off", sentence)
-    if refusal := admission.check_source(scene, vm):
+    if refusal := requirements.check_source(scene, vm):
         return refusal
     return None if body.target is None else check_target(scene, vm, body.target)
 
 
 def check_target(scene: Scene, vm: VmRow, target: NodeName) -> Declined | None:
     if target not in scene.book.nodes:
-        return admission.unknown_node(scene, target)
+        return preconditions.unknown_node(scene, target)
     if target == vm.owner:
         return admission.there_already(vm)
-    return admission.check_receiving(scene, target) or processors.check(scene, target, vm)
+    return vm_checks.check_receiving(scene, target) or processors.check(scene, target, vm)
 
 
 def check_drain(scene: Scene, node: NodeName) -> Declined | None:
     if node not in scene.book.nodes:
-        return admission.unknown_node(scene, node)
+        return preconditions.unknown_node(scene, node)
     if scene.agents.at(node) is None:
         sentence = f"Node {node} is not connected to the coordinator: wait until it is."
         return Declined(409, "node-unreachable", sentence)

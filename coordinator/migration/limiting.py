@@ -3,15 +3,14 @@
 from dataclasses import dataclass, replace
 from typing import Any
 
+from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.migration import admission
+from coordinator.preconditions import check_rate
 from coordinator.requests import Declined
 from coordinator.store.rows import node_key
 from coordinator.txn.state import Scene
 from coordinator.txn.writer import Draft
-from protocol.errors import Refused
-from protocol.migration_options import Travel
 from protocol.names import NodeName
 
 
@@ -26,7 +25,7 @@ class SetLimit:
     def draft(self, scene: Scene) -> Draft | Declined:
         row = scene.book.nodes.get(self.node)
         if row is None:
-            return admission.unknown_node(scene, self.node)
+            return preconditions.unknown_node(scene, self.node)
         if refusal := check_rate(self.rate_bytes_per_s):
             return refusal
         limited = replace(row, migration_rate_bytes_per_s=self.rate_bytes_per_s)
@@ -35,12 +34,3 @@ class SetLimit:
 
     def answer(self, scene: Scene) -> dict[str, Any]:
         return {"node": self.node}
-
-
-def check_rate(rate_bytes_per_s: int) -> Declined | None:
-    """Why nothing can be limited to this."""
-    try:
-        Travel(rate_bytes_per_s=rate_bytes_per_s).refuse()
-    except Refused as exc:
-        return Declined(422, "bad-rate", str(exc))
-    return None

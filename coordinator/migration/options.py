@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any
 
-from coordinator.membership import properties
+from coordinator import properties
 from coordinator.store.cache import Book
 from coordinator.txn.state import Scene
 from protocol.migration_options import RATE_BYTES_PER_S_MIN, Compress, Travel

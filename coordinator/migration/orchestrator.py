@@ -3,7 +3,7 @@
 from dataclasses import dataclass, replace
 
 from coordinator.actions import PublishProgress
-from coordinator.membership.agents import Agent
+from coordinator.connectivity.agents import Agent
 from coordinator.migration import machine, options, orphans
 from coordinator.migration.attempts import Abort, Close, Commit, Keep, Seen
 from coordinator.migration.estimates import Estimates, Foretell

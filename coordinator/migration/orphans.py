@@ -5,7 +5,7 @@ that has consented may have lost its VM to a commit that the store has forgotten
 only that is safe. A target that runs on such a commit is judged by what it reports of the VM.
 """
 
-from coordinator.membership.agents import Agent
+from coordinator.connectivity.agents import Agent
 from coordinator.txn.state import Scene
 from protocol.messages import AttemptReport, Decided, StopVm
 from protocol.names import ClusterId, Decision, Epoch, Step

@@ -8,8 +8,6 @@ from typing import Any
 from coordinator.config import Network
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.membership.views import next_number
-from coordinator.migration.limiting import check_rate
 from coordinator.networks.networks import (
     HERE,
     for_cluster,
@@ -18,6 +16,7 @@ from coordinator.networks.networks import (
     networks_data,
     networks_of,
 )
+from coordinator.preconditions import check_rate
 from coordinator.requests import Declined, SetMigrationNetworks, SetNetwork
 from coordinator.store.network_rows import (
     METRIC_MAX,
@@ -30,6 +29,7 @@ from coordinator.store.network_rows import (
 )
 from coordinator.store.rows import CLUSTER, VIEW
 from coordinator.txn.state import Scene
+from coordinator.txn.view_history import next_number
 from coordinator.txn.writer import Draft
 from protocol.names import Member, NetworkName, NodeName, View
 from protocol.suggestions import unknown

@@ -5,7 +5,7 @@ from dataclasses import replace
 from typing import Any
 
 from coordinator.config import Network
-from coordinator.membership.agents import Agent
+from coordinator.connectivity.agents import Agent
 from coordinator.networks.interfaces import Condition, NetworkState, Reach, condition
 from coordinator.store.network_rows import MigrationNetworksRow, effective
 from coordinator.txn.state import Scene

@@ -10,7 +10,7 @@ somebody holds is taken only when its holder's promises have run out, which the 
 from collections.abc import Iterable, Mapping, Set
 from dataclasses import dataclass, field
 
-from coordinator.membership.agents import Agent
+from coordinator.connectivity.agents import Agent
 from coordinator.quorum import majority
 from coordinator.txn.state import Scene
 from protocol.names import NodeName, VoteConfig, WitnessState

@@ -10,10 +10,9 @@ others has run out.
 
 from dataclasses import dataclass
 
+from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.membership.views import left_by, next_number
-from coordinator.migration import admission
 from coordinator.networks.networks import as_member
 from coordinator.quorum.assignment import (
     has_configured_quorum,
@@ -26,6 +25,7 @@ from coordinator.quorum.reconfigure import Reweigh, changed_view, reweighed
 from coordinator.requests import Declined, ForceQuorum
 from coordinator.store.rows import CLUSTER, VIEW, Dropped, ViewRow
 from coordinator.txn.state import Scene
+from coordinator.txn.view_history import left_by, next_number
 from coordinator.txn.writer import Draft
 from protocol.names import View, VoteConfig
 
@@ -39,7 +39,7 @@ def why_not_forced(scene: Scene, body: ForceQuorum) -> Declined | None:
         return Declined(422, "bad-nodes", sentence)
     for node in body.nodes:
         if node not in scene.book.nodes:
-            return admission.unknown_node(scene, node)
+            return preconditions.unknown_node(scene, node)
     if not body.oath:
         others = [node for node in sorted(scene.book.nodes) if node not in body.nodes]
         sentence = (

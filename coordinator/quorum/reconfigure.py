@@ -7,16 +7,16 @@ once quorums of the old and of the new live by it.
 from dataclasses import dataclass, replace
 from typing import Any
 
+from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.membership.views import next_number
-from coordinator.migration import admission
 from coordinator.quorum.assignment import is_dynamic, next_config, present, why_not
 from coordinator.quorum.witnesses import why_mode_unfit, why_place_unfit
 from coordinator.requests import Declined, SetQuorum, SetWeight
 from coordinator.storage.disks import quorum_disk
 from coordinator.store.rows import CLUSTER, VIEW, ViewRow, node_key
 from coordinator.txn.state import Scene
+from coordinator.txn.view_history import next_number
 from coordinator.txn.writer import Draft
 from protocol.names import NodeName, QuorumMode, View, VoteConfig
 
@@ -82,7 +82,7 @@ class Weigh:
             return NO_CLUSTER
         known = scene.book.nodes.get(node)
         if known is None:
-            return admission.unknown_node(scene, node)
+            return preconditions.unknown_node(scene, node)
         if self.body.weight not in (0, 1):
             sentence = f"{self.body.weight} is no weight of a node: give 0 or 1 (5954)."
             return Declined(422, "bad-weight", sentence)

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterable, Sequence
 
+from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
-from coordinator.membership.agents import Agent
 from coordinator.quorum.arbitration import Arbitration, holders, vote_configs
 from coordinator.quorum.assignment import present
 from coordinator.txn.context import Desk, Tell

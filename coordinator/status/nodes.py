@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from typing import Any
 
+from coordinator.connectivity.agents import Agent
 from coordinator.groups.placement import node_memory_bytes, owned_bytes
-from coordinator.membership.agents import Agent
 from coordinator.store.serialization import processor_data
 from coordinator.txn.state import Scene
 from protocol.installation import Management

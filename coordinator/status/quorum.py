@@ -2,8 +2,8 @@
 
 from typing import Any
 
+from coordinator.connectivity.agents import Agent
 from coordinator.leadership.leading import configured_heard
-from coordinator.membership.agents import Agent
 from coordinator.quorum import majority
 from coordinator.quorum.arbitration import holders, vote_configs
 from coordinator.txn.state import Scene

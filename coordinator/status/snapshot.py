@@ -15,21 +15,24 @@ from coordinator.groups.groups import (
     vm_state,
 )
 from coordinator.leadership.leading import Phase, waiting_for
-from coordinator.membership.properties import listed
 from coordinator.membership.views import acked_by
 from coordinator.migration import admission, queue
 from coordinator.migration.orchestrator import Conducted
 from coordinator.migration.records import record_of
 from coordinator.networks.networks import migration_networks_data, networks_data
+from coordinator.properties import listed
 from coordinator.requests import Declined
 from coordinator.status.nodes import available_data, installations_data, nodes_data
 from coordinator.status.quorum import glance, quorum_data
 from coordinator.status.storage import disks_data, storage_move, transfer, volumes_data
 from coordinator.store.rows import AttemptRow, VmRow
 from coordinator.store.serialization import processor_data
+from coordinator.store.validation_row import CANCELED, RUNNING
 from coordinator.txn.state import Scene
-from coordinator.validation.results import validations_data
 from protocol.names import AttemptId, GroupState, ResourceState, VmName
+
+LOST = "The coordinator that led it stopped leading: validate again."
+
 
 Data = dict[str, Any]
 
@@ -244,3 +247,18 @@ def _view(scene: Scene) -> Data | None:
         "acknowledged": sorted(acked_by(scene, row.view)),
         "votes_index": row.view.votes.index,
     }
+
+
+def validations_data(scene: Scene, leads: bool) -> tuple[Data, ...]:
+    """All that are kept. A leader knows of the one that runs; any other that says so has lost the
+    leader that had begun it, and nobody goes on with it.
+    """
+    now, found = scene.validating, []
+    for number, row in sorted(scene.book.validations.items()):
+        if now is not None and now["validation"] == number:
+            found.append(now)
+        elif leads and row.data["state"] == RUNNING:
+            found.append({**row.data, "state": CANCELED, "sentence": LOST})
+        else:
+            found.append(row.data)
+    return tuple(found)

@@ -5,9 +5,13 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, fields
 from typing import Any
 
-from coordinator.groups.group_properties import GROUP, RESOURCE, Kind, Value
+from coordinator.store.group_properties import GROUP, RESOURCE, Kind, Value
 from coordinator.store.serialization import Data
 from protocol.names import Incarnation, NodeName, VmName
+
+MACHINE, CONFIGURATION = "machine", "configuration"
+"""The two resources of a group, as its row names them."""
+
 
 Settings = tuple[tuple[str, Value], ...]
 

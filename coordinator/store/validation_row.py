@@ -1,10 +1,14 @@
 """A validation as a row: what was tested, and all that was found. The newest are kept."""
 
+import enum
 from dataclasses import dataclass
 from typing import Any
 
 from coordinator.store.serialization import Data
 from protocol.names import NodeName
+
+RUNNING, COMPLETED, CANCELED = "Running", "Completed", "Canceled"
+
 
 VALIDATIONS = "validation/"
 
@@ -42,3 +46,12 @@ class ValidationRow:
     def read(data: Data) -> "ValidationRow":
         told = {key: value for key, value in data.items() if key != "by"}
         return ValidationRow(int(data["validation"]), told)
+
+
+class Approval(enum.Enum):
+    """What all tests together say, by the names of the field."""
+
+    APPROVED = "ClusterApproved"
+    CONDITIONALLY = "ClusterConditionallyApproved"
+    SKIPPED = "ClusterSkippedTestsCompleted"
+    NOT_APPROVED = "ClusterNotApproved"

@@ -3,9 +3,9 @@
 from dataclasses import dataclass, field
 
 from coordinator.actions import Action, Answer, CloseLink, Send
+from coordinator.connectivity.agents import Agent
 from coordinator.eventlog.entries import Note
 from coordinator.events import LinkId, RequestId, WorkId
-from coordinator.membership.agents import Agent
 from coordinator.requests import Response
 from coordinator.txn.state import Scene
 from coordinator.txn.writer import Draft, Pen

@@ -4,12 +4,25 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from coordinator.config import CoordinatorConfig
-from coordinator.membership.agents import Agents
-from coordinator.membership.regroup import Regroup
-from coordinator.membership.rejoin_backoff import Returns
+from coordinator.connectivity.agents import Agents
+from coordinator.connectivity.regroup import Regroup
+from coordinator.connectivity.rejoin_backoff import Returns
 from coordinator.multicluster.neighbours import Neighbours
 from coordinator.store.cache import Book
-from protocol.names import Incarnation, NodeName, NodeState, Term, View, ViewNumber, VmName
+from protocol.names import (
+    Incarnation,
+    NodeName,
+    NodeState,
+    Term,
+    View,
+    ViewNumber,
+    VmName,
+)
+
+LEAP_MAX = 1_000_000
+"""How far a number that a node tells of may lie above the store's own. A backup that was put back
+lacks some; a number further up was never given out, and all that follow would soon be too long.
+"""
 
 
 @dataclass(slots=True)

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from coordinator.membership import properties
+from coordinator import properties
 from coordinator.networks.networks import migration_networks_data
 from coordinator.networks.vm_addresses import network_of_clients
 from coordinator.txn.state import Scene

@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from coordinator.store.interface import pack
-from coordinator.txn.state import Scene
+from coordinator.store.validation_row import RUNNING
 from coordinator.validation.catalogue import TESTS, ValidationTest
 from coordinator.validation.words import (
     SENTENCES,
@@ -20,12 +20,10 @@ from coordinator.validation.words import (
 
 Data = dict[str, Any]
 
-RUNNING, COMPLETED, CANCELED = "Running", "Completed", "Canceled"
 BYTES_MAX = 768 * 1024
 ROWS_MAX = 1000
 LINES_MAX = 500
 WORD_CHARS_MAX = 400
-LOST = "The coordinator that led it stopped leading: validate again."
 
 
 def default_name(at: float) -> str:
@@ -88,21 +86,6 @@ def categories(tests: Collection[Data]) -> list[Data]:
         selected = verdicts - {Verdict.NOT_SELECTED}
         found.append({"category": category.value, "result": worst(selected or verdicts).value})
     return found
-
-
-def validations_data(scene: Scene, leads: bool) -> tuple[Data, ...]:
-    """All that are kept. A leader knows of the one that runs; any other that says so has lost the
-    leader that had begun it, and nobody goes on with it.
-    """
-    now, found = scene.validating, []
-    for number, row in sorted(scene.book.validations.items()):
-        if now is not None and now["validation"] == number:
-            found.append(now)
-        elif leads and row.data["state"] == RUNNING:
-            found.append({**row.data, "state": CANCELED, "sentence": LOST})
-        else:
-            found.append(row.data)
-    return tuple(found)
 
 
 def result(test: ValidationTest, finding: Finding, begun_at: float, ended_at: float) -> Data:

@@ -6,10 +6,11 @@ a row that says Running under an older term: nobody goes on with that.
 
 from dataclasses import dataclass, field
 
+from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.membership.agents import Agent
 from coordinator.requests import Accepted, CancelValidation, Declined, Request, ValidateNodes
+from coordinator.store import validation_row
 from coordinator.store.validation_row import validation_key
 from coordinator.txn.context import Desk
 from coordinator.txn.state import Scene
@@ -141,7 +142,7 @@ class Validations:
             if now.step is not None and now.step.stage is Stage.TRY:
                 self._ask(now, leaving(now.facts))  # nobody waits for the answers
             self._judge(now, None, is_canceled=True)
-            self._end(now, results.CANCELED)
+            self._end(now, validation_row.CANCELED)
 
     def give_up(self) -> None:
         """This coordinator leads no more."""
@@ -185,7 +186,7 @@ class Validations:
                 step = next(now.course) if answers is None else now.course.send(answers)
             except StopIteration:
                 self._judge(now, None)
-                self._end(now, results.COMPLETED)
+                self._end(now, validation_row.COMPLETED)
                 return
             if now.step is not None and step.stage > now.step.stage:
                 self._judge(now, step.stage)

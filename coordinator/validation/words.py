@@ -4,6 +4,8 @@ import enum
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
+from coordinator.store.validation_row import Approval
+
 
 class Verdict(enum.Enum):
     """Of one line, one test or one category, the worst first."""
@@ -81,15 +83,6 @@ def inapplicable(reason: str) -> Finding:
 
 def canceled(reason: str) -> Finding:
     return Finding([Line(Verdict.CANCELED, reason)])
-
-
-class Approval(enum.Enum):
-    """What all tests together say, by the names of the field."""
-
-    APPROVED = "ClusterApproved"
-    CONDITIONALLY = "ClusterConditionallyApproved"
-    SKIPPED = "ClusterSkippedTestsCompleted"
-    NOT_APPROVED = "ClusterNotApproved"
 
 
 SENTENCES = {

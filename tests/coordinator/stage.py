@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
+from coordinator.connectivity.agents import Agent
 from coordinator.events import LinkId, WorkId
-from coordinator.membership.agents import Agent
 from coordinator.requests import Declined
 from coordinator.store.interface import Txn
 from coordinator.store.rows import (

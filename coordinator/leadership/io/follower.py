@@ -6,9 +6,9 @@ from contextlib import aclosing
 
 import structlog
 
+from coordinator.follower_core import MIRRORED, Following
 from coordinator.io.driver import Onlooker
 from coordinator.leadership.candidacy import Rival
-from coordinator.leadership.following import MIRRORED, Following
 from coordinator.requests import Request, Response
 from coordinator.status.snapshot import Picture
 from coordinator.store.interface import Row

@@ -7,9 +7,9 @@ import structlog
 
 from coordinator.config import CoordinatorConfig
 from coordinator.core import CoordinatorCore
+from coordinator.follower_core import Following
 from coordinator.io.driver import Driver, Occupant, Onlooker
 from coordinator.leadership.candidacy import Decides, Deposed, Rival
-from coordinator.leadership.following import Following
 from coordinator.leadership.io.election import Election
 from coordinator.leadership.io.follower import Follower
 from coordinator.requests import Request, Response

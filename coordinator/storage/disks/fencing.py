@@ -2,8 +2,8 @@
 
 from dataclasses import dataclass, replace
 
+from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
-from coordinator.membership.agents import Agent
 from coordinator.storage.disks import queries
 from coordinator.store.disk_rows import DiskRow, Registrant, disk_key
 from coordinator.store.rows import VIEW

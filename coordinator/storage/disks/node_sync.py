@@ -3,8 +3,8 @@
 from collections.abc import Hashable
 from dataclasses import dataclass, field, replace
 
+from coordinator.connectivity.agents import Agent
 from coordinator.events import LinkId
-from coordinator.membership.agents import Agent
 from coordinator.networks.networks import conditions, csv_order, networks_of, with_all_addresses
 from coordinator.storage.disks import fencing, queries
 from coordinator.storage.vm import disks as vm_disks

@@ -3,9 +3,9 @@
 import re
 from dataclasses import dataclass, replace
 
+from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.migration import admission
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries, quorum_disk
 from coordinator.storage.disks.owners import removed
@@ -145,7 +145,7 @@ class MoveDisk:
             sentence = f"No other node could own {row.name}: none has a path to it and is Up."
             return Declined(409, "no-other-owner", sentence)
         if self.node not in scene.book.nodes:
-            return admission.unknown_node(scene, self.node)
+            return preconditions.unknown_node(scene, self.node)
         if self.node == row.owner and row.is_served:
             sentence = f"Node {self.node} owns {row.name} already: choose another node."
             return Declined(409, "same-node", sentence)
@@ -198,7 +198,7 @@ class SetMaintenance:
         puts = [(disk_key(row.id), replace(row, maintenance=self.on).data())]
         for name in queries.users_of(scene, row.volume) if self.on else ():
             vm = scene.book.vms[name]
-            if refusal := admission.check_at_rest(vm):
+            if refusal := preconditions.check_at_rest(vm):
                 return refusal
             if vm.on:
                 puts.append((vm_key(name), replace(vm, on=False, waiting="").data()))

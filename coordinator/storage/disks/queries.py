@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from dataclasses import replace
 
-from coordinator.membership.agents import Agent
+from coordinator.connectivity.agents import Agent
 from coordinator.requests import Declined
 from coordinator.store.disk_rows import DiskRow, DiskState
 from coordinator.txn.state import Scene

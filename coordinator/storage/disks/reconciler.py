@@ -2,9 +2,8 @@
 
 from dataclasses import replace
 
+from coordinator.connectivity.agents import Agent
 from coordinator.groups.reconciler import Tending
-from coordinator.groups.stops import MACHINE
-from coordinator.membership.agents import Agent
 from coordinator.storage.disks import balance, fencing, queries, quorum_disk
 from coordinator.storage.disks.fence_override import Exempt
 from coordinator.storage.disks.node_sync import Pace, Telling, networks_for_csv, without_key
@@ -16,6 +15,7 @@ from coordinator.storage.vm.move_reconciler import MoveWatch
 from coordinator.storage.volumes.checks import AskCheck, Checks
 from coordinator.storage.volumes.events import VolumeEvents
 from coordinator.store.disk_rows import DiskRow, DiskState
+from coordinator.store.group_rows import MACHINE
 from coordinator.store.rows import VIEW
 from coordinator.txn.context import Desk
 from coordinator.txn.state import Scene

@@ -7,9 +7,9 @@ name.
 
 from dataclasses import dataclass, replace
 
+from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
 from coordinator.events import LinkId
-from coordinator.membership.agents import Agent
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries
 from coordinator.storage.disks.node_sync import Pace

@@ -3,9 +3,9 @@
 from dataclasses import dataclass, replace
 from typing import Any
 
+from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
 from coordinator.events import LinkId
-from coordinator.membership.agents import Agent
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries
 from coordinator.storage.disks.node_sync import Pace

@@ -1,7 +1,7 @@
 """Keeps each move of storage on its way: its node is told, its consent is taken to the store."""
 
+from coordinator.connectivity.agents import Agent
 from coordinator.events import LinkId
-from coordinator.membership.agents import Agent
 from coordinator.storage.disks import queries
 from coordinator.storage.disks.node_sync import Pace
 from coordinator.storage.vm.move_cleanup import Leavings

@@ -7,10 +7,10 @@ decision, never beside it.
 from dataclasses import dataclass, replace
 from typing import Any
 
+from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.eventlog.entries import Note
 from coordinator.events import RequestId
-from coordinator.migration import admission
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries
 from coordinator.storage.vm import files, move_cleanup, requirements
@@ -51,8 +51,8 @@ class OpenMove:
     def draft(self, scene: Scene) -> Draft | Declined:
         vm = scene.book.vms.get(self.vm)
         if vm is None:
-            return admission.unknown_vm(scene, self.vm)
-        if refusal := admission.check_source(scene, vm):
+            return preconditions.unknown_vm(scene, self.vm)
+        if refusal := requirements.check_source(scene, vm):
             return refusal
         row = queries.by_name(scene, self.volume)
         if row is None or not queries.is_csv(row):
@@ -160,7 +160,7 @@ class AbortMove:
 
     def _too_late(self, scene: Scene, vm: VmRow | None) -> Declined:
         if vm is None:
-            return admission.unknown_vm(scene, self.vm)
+            return preconditions.unknown_vm(scene, self.vm)
         sentence = f"The files of VM {self.vm} are not being moved: there is nothing to cancel."
         return Declined(409, "no-move", sentence)
 

@@ -1,8 +1,14 @@
 """What a VM needs of shared storage before a node may be told to run it."""
 
 from coordinator.networks import switches
+from coordinator.preconditions import (
+    check_at_rest,
+    check_files_rest,
+    source_away,
+)
 from coordinator.requests import Declined
 from coordinator.storage.disks import fencing, queries
+from coordinator.storage.vm import disks
 from coordinator.storage.vm import disks as vm_disks
 from coordinator.store.disk_rows import DiskRow, disk_key
 from coordinator.store.rows import VmRow
@@ -97,3 +103,22 @@ def may_run(scene: Scene, node: NodeName, spec: VmSpec) -> bool:
     if not switches.has(scene, node, spec):
         return False
     return not spec.volumes or (may_start(scene, spec) and is_reached(scene, node, spec))
+
+
+def check_source(scene: Scene, vm: VmRow) -> Declined | None:
+    """Why `vm` cannot leave its node now."""
+    if not (vm.on and vm.live) or vm.failed:
+        sentence = f"VM {vm.name} is off: start it before you migrate it."
+        return Declined(409, "vm-off", sentence)
+    if refusal := check_at_rest(vm) or check_files_rest(vm):
+        return refusal
+    owner = scene.agents.living(vm.owner, vm.owner_incarnation)
+    if owner is None or not scene.may_own(vm.owner, owner.incarnation):
+        return source_away(vm)
+    if not disks.is_ready(scene, vm):
+        sentence = f"The disk of VM {vm.name} is not online on node {vm.owner} yet: wait for that."
+        return Declined(409, "disk-pending", sentence)
+    if not owner.online_at(vm.name, vm.epoch):
+        sentence = f"VM {vm.name} is not online yet: wait until it is before you migrate it."
+        return Declined(409, "vm-pending", sentence)
+    return None

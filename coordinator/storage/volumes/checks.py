@@ -2,8 +2,8 @@
 
 from dataclasses import dataclass
 
+from coordinator.connectivity.agents import Agent
 from coordinator.events import RequestId
-from coordinator.membership.agents import Agent
 from coordinator.requests import Accepted, Declined, Unknown
 from coordinator.storage.disks import queries
 from coordinator.store.disk_rows import DiskRow, DiskState

@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator
 
+from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
 from coordinator.eventlog.entries import Note
-from coordinator.membership.agents import Agent
 from coordinator.storage.disks import queries
 from coordinator.storage.volumes.settings import volumes_root
 from coordinator.store.disk_rows import DiskRow

@@ -2,7 +2,6 @@ import itertools
 
 import pytest
 
-from coordinator.groups.group_properties import GROUP, RESOURCE
 from coordinator.groups.groups import (
     PROVIDERS,
     group_data,
@@ -12,6 +11,7 @@ from coordinator.groups.groups import (
     resources,
 )
 from coordinator.requests import MigrateVm, StopVm
+from coordinator.store.group_properties import GROUP, RESOURCE
 from protocol.names import GroupState, NodeName, ResourceState, Verify, VmName
 from tests.coordinator.driver import formed, with_vm
 from tests.coordinator.stage import Stage

@@ -5,7 +5,6 @@ from typing import Any
 import pytest
 
 from coordinator.events import RequestId
-from coordinator.groups.group_properties import GROUP, NONE, RESOURCE, Number
 from coordinator.groups.operations import ConfigureGroup, ConfigureResource, FailOnPurpose, Relocate
 from coordinator.requests import (
     Accepted,
@@ -16,6 +15,7 @@ from coordinator.requests import (
     SetResource,
     StopVm,
 )
+from coordinator.store.group_properties import GROUP, NONE, RESOURCE, Number
 from coordinator.store.group_rows import GroupRow
 from protocol.messages import FailVm
 from protocol.names import NodeName, VmName

@@ -2,8 +2,8 @@ from dataclasses import replace
 
 import pytest
 
-from coordinator.groups.group_properties import NONE
 from coordinator.groups.restarting import Remedy, failover_limit, forgiven, fresh, judge
+from coordinator.store.group_properties import NONE
 from coordinator.store.group_rows import GroupRow, ResourceRow, Settings
 from protocol.names import VmName
 

@@ -3,8 +3,8 @@ from dataclasses import replace
 import pytest
 
 from coordinator.groups.ownership import Give
-from coordinator.groups.stops import CONFIGURATION, Deadlocked, Retry, TakeStopped
-from coordinator.store.group_rows import GroupRow, ResourceRow, Settings, group_key
+from coordinator.groups.stops import Deadlocked, Retry, TakeStopped
+from coordinator.store.group_rows import CONFIGURATION, GroupRow, ResourceRow, Settings, group_key
 from protocol.names import Decision, Epoch, VmName
 from tests.coordinator.stage import NODE_BYTES, SQL, WEB, A, B, C, Stage, ids_of, life
 

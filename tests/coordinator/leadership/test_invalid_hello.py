@@ -6,7 +6,7 @@ import pytest
 
 from coordinator.actions import CloseLink, Send
 from coordinator.events import LinkId, Said
-from coordinator.leadership.hello_checks import LEAP_MAX
+from coordinator.txn.state import LEAP_MAX
 from protocol.codec import encode
 from protocol.messages import (
     AttemptReport,

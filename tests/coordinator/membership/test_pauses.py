@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 
 from coordinator.events import RequestId
-from coordinator.membership.pauses import EndDrain, Pause, Resume, next_to_move, still_on
+from coordinator.membership.pauses import EndDrain, Pause, Resume, still_on
 from coordinator.migration.attempts import Abort, Close, Open, Seen
-from coordinator.migration.draining import Draining
+from coordinator.migration.draining import Draining, next_to_move
 from coordinator.txn.context import Desk
 from coordinator.txn.writer import Plan
 from protocol.names import AttemptId, NodeName, Verify, VmName

@@ -2,8 +2,9 @@ from dataclasses import replace
 
 import pytest
 
-from coordinator.membership.views import acked_by, comes_to_hold, next_number, wanted
+from coordinator.membership.views import acked_by, comes_to_hold, wanted
 from coordinator.requests import Accepted, Declined, FormCluster, JoinNode
+from coordinator.txn.view_history import next_number
 from protocol.messages import ProposeView
 from protocol.names import NodeName, Timing
 from tests.coordinator.driver import World, formed, with_vm

@@ -4,12 +4,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from coordinator.groups import vm_checks
 from coordinator.migration import admission
 from coordinator.migration.attempts import Open
 from coordinator.requests import Declined
-from protocol.names import Decision, Fill, NodeName, Verify, VmName, VmSpec, Workload
-from protocol.units import exact_size
-from tests.coordinator.ground import MIB, spec
+from protocol.names import Decision, NodeName, Verify, VmName
+from tests.coordinator.ground import MIB
 from tests.coordinator.stage import NODE_BYTES, SQL, WEB, A, B, Stage
 
 Spoil = Callable[[Stage], object]
@@ -135,53 +135,6 @@ def test_no_node_ever_takes_part_in_two_attempts(asked: list[tuple[int, str]]) -
 # ---- new VMs
 
 
-@pytest.mark.parametrize(
-    ("size", "words"),
-    [
-        (0, ("0 bytes", "at least 4096")),
-        (-4096, ("-4096 bytes", "at least 4096")),
-        (1, ("1 bytes", " 4096 would be")),
-        (5000, ("5000 bytes", "4096 or 8192 would be")),
-        (
-            NODE_BYTES + 4096,
-            (exact_size(NODE_BYTES + 4096), f"largest has {exact_size(NODE_BYTES)}", "no more"),
-        ),
-    ],
-)
-def test_memory_that_no_vm_can_have_is_refused(size: int, words: tuple[str, ...]) -> None:
-    refusal = admission.check_spec(Stage().scene, spec(size))
-
-    assert refusal is not None
-    assert refusal.status == 422
-    assert all(word in refusal.sentence for word in words), refusal.sentence
-    assert "4096 or 4096" not in refusal.sentence
-
-
-@pytest.mark.parametrize(("rate", "working_set"), [(-1, 0), (0, -1), (0, 8 * 4096 + 1)])
-def test_a_workload_that_does_not_fit_its_vm_is_refused(rate: int, working_set: int) -> None:
-    work = Workload("hotspot", rate, working_set)
-    refusal = admission.check_spec(Stage().scene, VmSpec(8 * 4096, work, Fill.ZERO, 1))
-
-    assert refusal is not None
-    assert refusal.code == "bad-workload"
-    assert "0 to 32768 bytes" in refusal.sentence
-
-
-def test_every_size_from_one_page_to_the_largest_node_is_possible() -> None:
-    scene = Stage().scene
-    for size in (4096, 8192, NODE_BYTES - 4096, NODE_BYTES):
-        assert admission.check_spec(scene, spec(size)) is None
-
-
-def test_names_are_short_and_plain() -> None:
-    for name in ("sql01", "SQL-01_a.b", "x" * 64):
-        assert admission.check_vm_name(VmName(name)) is None
-    for name in ("", "a/b", "x" * 65, "a b", "sql01\n", "ü"):
-        refusal = admission.check_vm_name(VmName(name))
-        assert refusal is not None, name
-        assert "letters, digits" in refusal.sentence
-
-
 def test_reservations_of_migrations_count_as_taken_memory() -> None:
     stage = Stage("abcd", memory_bytes=100 * MIB)
     stage.vm()
@@ -189,19 +142,9 @@ def test_reservations_of_migrations_count_as_taken_memory() -> None:
     stage.vm(WEB, owner="c")
 
     for node in (A, B):
-        refusal = admission.too_little(stage.scene, node, 64 * MIB)
+        refusal = vm_checks.too_little(stage.scene, node, 64 * MIB)
         assert f"{36 * MIB} bytes" in refusal.sentence
     assert admission.check_target(stage.scene, stage.row(WEB), A) is not None
-
-
-def test_a_guest_that_keeps_its_work_on_a_disk_needs_one() -> None:
-    refusal = admission.check_spec(
-        Stage().scene, VmSpec(8 * 4096, Workload("ledger"), Fill.ZERO, 1)
-    )
-
-    assert refusal is not None
-    assert (refusal.status, refusal.code) == (422, "no-disk")
-    assert "the VM has none: give it one, on a volume" in refusal.sentence
 
 
 # ---- policies

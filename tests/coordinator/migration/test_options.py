@@ -5,9 +5,9 @@ from dataclasses import replace
 import pytest
 
 from coordinator.events import RequestId
-from coordinator.membership.properties import Configure
 from coordinator.migration import options
 from coordinator.migration.attempts import Open
+from coordinator.properties import Configure
 from coordinator.requests import Declined
 from coordinator.store.network_rows import NetworkRow, network_key
 from coordinator.store.rows import CLUSTER

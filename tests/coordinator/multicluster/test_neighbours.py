@@ -6,8 +6,8 @@ import pytest
 
 from coordinator.events import RequestId
 from coordinator.membership.forming import Join
-from coordinator.membership.properties import Configure
 from coordinator.multicluster.neighbours import Neighbours, neighbours, nodes_wanted, reaches_out
+from coordinator.properties import Configure
 from coordinator.requests import (
     AddClusterDisk,
     CreateVm,

@@ -5,7 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as some
 
 from coordinator.config import Network
-from coordinator.membership.agents import Agent
+from coordinator.connectivity.agents import Agent
 from coordinator.networks.interfaces import NetworkState
 from coordinator.networks.networks import conditions, default_order, migration_networks
 from coordinator.store.network_rows import with_automatic_metrics

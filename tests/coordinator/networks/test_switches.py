@@ -2,6 +2,7 @@ from dataclasses import replace
 
 import pytest
 
+from coordinator.groups import vm_checks
 from coordinator.groups.ownership import place_for, without_place
 from coordinator.migration import admission
 from coordinator.networks import switches
@@ -77,12 +78,12 @@ def test_a_new_vm_is_placed_where_its_switch_is_and_refused_where_it_is_not(stag
     on_dmz = replace(ON_EXTERNAL, switch="dmz")
     for wanted in (None, B, C):
         body = CreateVm(WEB, on_dmz, wanted, True, False, "")
-        assert admission.node_for_new_vm(stage.scene, body) in {B, C}
-    refusal = admission.node_for_new_vm(stage.scene, CreateVm(WEB, on_dmz, A, True, False, ""))
+        assert vm_checks.node_for_new_vm(stage.scene, body) in {B, C}
+    refusal = vm_checks.node_for_new_vm(stage.scene, CreateVm(WEB, on_dmz, A, True, False, ""))
     assert isinstance(refusal, Declined)
     assert "Node a has no virtual switch 'dmz'" in refusal.sentence
     nowhere = replace(ON_EXTERNAL, switch="none")
-    refusal = admission.node_for_new_vm(stage.scene, CreateVm(WEB, nowhere, None, True, False, ""))
+    refusal = vm_checks.node_for_new_vm(stage.scene, CreateVm(WEB, nowhere, None, True, False, ""))
     assert isinstance(refusal, Declined)
     assert refusal.sentence == (
         "VM web01 can go nowhere: no node has a virtual switch 'none', which it is on (21502): "

@@ -6,9 +6,9 @@ from dataclasses import replace
 
 import pytest
 
+from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
 from coordinator.events import LinkId
-from coordinator.membership.agents import Agent
 from coordinator.quorum.arbitration import Arbitration, have_quorum, holders
 from coordinator.requests import Declined, EvictNode, StartVm
 from protocol.messages import Arbitrate, WitnessStatus

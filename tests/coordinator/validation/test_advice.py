@@ -6,7 +6,7 @@ import pytest
 
 from coordinator.config import Network
 from coordinator.events import RequestId
-from coordinator.membership.properties import Configure
+from coordinator.properties import Configure
 from coordinator.validation.advice import advised_against
 from coordinator.validation.words import Verdict
 from lab.deploy.launch import ROLE_NUMBERS

@@ -7,8 +7,8 @@ from coordinator.io.api.route import Call, Reply, Route, error
 from coordinator.io.api.schemas import from_status
 from coordinator.io.api.schemas import validation as models
 from coordinator.requests import CancelValidation, ValidateNodes
+from coordinator.store.validation_row import RUNNING
 from coordinator.validation.catalogue import TESTS
-from coordinator.validation.results import RUNNING
 from protocol.names import NodeName
 
 OK, ACCEPTED = HTTPStatus.OK, HTTPStatus.ACCEPTED

@@ -2,8 +2,8 @@
 
 from dataclasses import replace
 
+from coordinator.groups import vm_checks
 from coordinator.groups.placement import best_node, free_bytes
-from coordinator.migration import admission
 from coordinator.networks import switches
 from coordinator.requests import CreateVm, Declined
 from coordinator.storage.disks import fencing, queries
@@ -72,8 +72,8 @@ def node_for(scene: Scene, body: CreateVm, row: DiskRow) -> NodeName | Declined:
     if body.node is None:
         away = (set(scene.book.nodes) - able) | switches.without(scene, body.spec)
         refusal = switches.check_anywhere(scene, body.vm, body.spec)
-        return best_node(scene, size, away) or refusal or admission.no_room(scene, size)
-    if refusal := admission.check_receiving(scene, body.node):
+        return best_node(scene, size, away) or refusal or vm_checks.no_room(scene, size)
+    if refusal := vm_checks.check_receiving(scene, body.node):
         return refusal
     if refusal := switches.check(scene, body.node, body.vm, body.spec):
         return refusal
@@ -84,5 +84,5 @@ def node_for(scene: Scene, body: CreateVm, row: DiskRow) -> NodeName | Declined:
         )
         return Declined(409, "disk-not-reached", sentence)
     if free_bytes(scene, body.node) < size:
-        return admission.too_little(scene, body.node, size)
+        return vm_checks.too_little(scene, body.node, size)
     return body.node

@@ -1,7 +1,7 @@
 """What a follower shows of a cluster that another leads, and whom it names."""
 
+from coordinator.follower_core import MIRRORED, Following
 from coordinator.leadership.candidacy import Rival
-from coordinator.leadership.following import MIRRORED, Following
 from coordinator.requests import Declined
 from coordinator.store.interface import Row
 from tests.coordinator.driver import World, formed, with_vm

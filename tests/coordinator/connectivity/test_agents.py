@@ -1,7 +1,7 @@
 from dataclasses import replace
 
+from coordinator.connectivity.agents import Agents
 from coordinator.events import LinkId
-from coordinator.membership.agents import Agents
 from protocol.messages import KeptImage, Pong, RouteReport, VmReport
 from protocol.names import (
     ClusterId,

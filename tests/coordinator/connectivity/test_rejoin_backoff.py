@@ -1,4 +1,4 @@
-from coordinator.membership.rejoin_backoff import Returns
+from coordinator.connectivity.rejoin_backoff import Returns
 from protocol.names import Incarnation, NodeName
 
 A, B = NodeName("a"), NodeName("b")

@@ -7,8 +7,8 @@ import pytest
 from coordinator.events import RequestId
 from coordinator.groups.lifecycle import LimitProcessor, Remove, TurnOn
 from coordinator.groups.saving import Discard
+from coordinator.groups.transfers import EndTransfer, Export, Import
 from coordinator.requests import CreateVm
-from coordinator.storage.vm.transfers import EndTransfer, Export, Import
 from coordinator.txn.writer import Plan
 from protocol.names import Epoch, Outcome, SavedState
 from protocol.processors import PROCESSORS

@@ -4,12 +4,12 @@ from dataclasses import dataclass, replace
 
 from coordinator.eventlog import entries
 from coordinator.groups import processors
-from coordinator.groups.group_properties import NONE
 from coordinator.groups.ownership import group_puts, seated
 from coordinator.groups.placement import fitting
 from coordinator.migration import admission
 from coordinator.migration.attempts import Open
 from coordinator.requests import Declined
+from coordinator.store.group_properties import NONE
 from coordinator.store.group_rows import GroupRow
 from coordinator.store.rows import VmRow, vm_key
 from coordinator.txn.context import Desk

@@ -3,11 +3,11 @@
 from collections.abc import Iterable
 
 from coordinator.actions import Send
+from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
 from coordinator.events import LinkId
 from coordinator.groups.reconciler import Tending
 from coordinator.leadership import hello_checks
-from coordinator.membership.agents import Agent
 from coordinator.migration.orchestrator import Conductor
 from coordinator.on_commit import Aftermath
 from coordinator.storage.disks.reconciler import DiskWatch

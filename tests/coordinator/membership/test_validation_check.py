@@ -2,9 +2,9 @@
 
 from dataclasses import replace
 
+from coordinator.membership.validation_check import last_of
 from coordinator.requests import Declined, FormCluster, JoinNode
 from coordinator.store.validation_row import Judged, ValidationRow
-from coordinator.validation.deciding import last_of
 from protocol.names import NodeName
 from tests.coordinator.driver import World, formed
 from tests.coordinator.ground import TIMING, A, B, C

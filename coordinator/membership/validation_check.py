@@ -7,9 +7,8 @@ are taken only by who says so. Either way it is written down.
 from collections.abc import Collection
 
 from coordinator.requests import Declined
-from coordinator.store.validation_row import Judged
+from coordinator.store.validation_row import Approval, Judged
 from coordinator.txn.state import Scene
-from coordinator.validation.words import Approval
 from protocol.names import NodeName
 
 

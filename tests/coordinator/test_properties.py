@@ -1,6 +1,6 @@
 import pytest
 
-from coordinator.membership.properties import PROPERTIES, listed, number, value
+from coordinator.properties import PROPERTIES, listed, number, value
 from coordinator.requests import (
     Accepted,
     Declined,

@@ -5,12 +5,12 @@ outside the cluster. The VM is off, or saved, for as long as that lasts.
 from dataclasses import dataclass, replace
 from typing import Any
 
+from coordinator import preconditions
+from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.groups.lifecycle import Create
 from coordinator.groups.processors import fitted
-from coordinator.membership.agents import Agent
-from coordinator.migration import admission
 from coordinator.requests import CreateVm, Declined
 from coordinator.storage.vm import delete_cleanup, requirements
 from coordinator.store.group_rows import group_key
@@ -57,11 +57,11 @@ class Export:
     def draft(self, scene: Scene) -> Draft | Declined:
         vm = scene.book.vms.get(self.vm)
         if vm is None:
-            return admission.unknown_vm(scene, self.vm)
+            return preconditions.unknown_vm(scene, self.vm)
         if vm.live or (vm.on and not vm.failed):
             sentence = f"VM {vm.name} is not off: save it or stop it, then export it."
             return Declined(409, "vm-on", sentence)
-        if refusal := admission.check_at_rest(vm):
+        if refusal := preconditions.check_at_rest(vm):
             return refusal
         agent = _copier(scene, vm)
         if isinstance(agent, Declined):

@@ -4,7 +4,9 @@ from typing import Any
 
 import pytest
 
-from coordinator.groups.failback import (
+from coordinator.groups.processors import fitted
+from coordinator.migration.attempts import Open
+from coordinator.migration.failback import (
     AGAIN_S,
     BringBack,
     Failback,
@@ -12,10 +14,8 @@ from coordinator.groups.failback import (
     in_window,
     local_hour,
 )
-from coordinator.groups.group_properties import NONE
-from coordinator.groups.processors import fitted
-from coordinator.migration.attempts import Open
 from coordinator.requests import MoveGroup, SetGroup
+from coordinator.store.group_properties import NONE
 from coordinator.store.group_rows import GroupRow, group_key
 from coordinator.txn.context import Desk
 from protocol.names import Verify

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Set
 
 import pytest
 
-from coordinator.membership.regroup import Pattern, Peer, Phase, Regroup, largest, maximal_cliques
+from coordinator.connectivity.regroup import Pattern, Peer, Phase, Regroup, largest, maximal_cliques
 from protocol.names import NodeName
 
 Pairs = Iterable[tuple[int, int]]

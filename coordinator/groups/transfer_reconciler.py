@@ -1,8 +1,8 @@
 """Keeps each export and import on its way: its node is told until it says how that ended."""
 
-from coordinator.membership.agents import Agent
+from coordinator.connectivity.agents import Agent
+from coordinator.groups.transfers import EndTransfer
 from coordinator.storage.disks.node_sync import Pace
-from coordinator.storage.vm.transfers import EndTransfer
 from coordinator.store.rows import VmRow
 from coordinator.txn.context import Desk
 from protocol.messages import CancelTransfer, TransferFiles, TransferProgress, TransferReport

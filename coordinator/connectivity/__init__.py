@@ -1,0 +1,1 @@
+"""In-memory state of node connectivity: connected agents, regroup and rejoin backoff."""

@@ -1,0 +1,25 @@
+"""What a new view derives from earlier views: its number and the incarnations that left."""
+
+from collections.abc import Iterable
+
+from coordinator.store.rows import ViewRow
+from coordinator.txn.state import Scene
+from protocol.names import Incarnation, Member, ViewNumber
+
+LEFT_MAX = 512
+"""How many incarnations that left are remembered; each restart of an agent makes one."""
+
+
+def next_number(scene: Scene) -> ViewNumber:
+    """Above every view that the store or any agent has told of."""
+    row = scene.book.view
+    known = 0 if row is None else row.view.number
+    return ViewNumber(max(known, scene.highest_view) + 1)
+
+
+def left_by(row: ViewRow, members: Iterable[Member]) -> tuple[Incarnation, ...]:
+    """All who were in a held view and are not among `members`, the newest last."""
+    staying = {member.incarnation for member in members}
+    before = () if row.held is None else row.held.members
+    gone = [member.incarnation for member in before if member.incarnation not in staying]
+    return tuple(dict.fromkeys([*row.left, *gone]))[-LEFT_MAX:]

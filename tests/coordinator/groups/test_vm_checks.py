@@ -1,0 +1,64 @@
+import pytest
+
+from coordinator.groups import vm_checks
+from protocol.names import Fill, VmName, VmSpec, Workload
+from protocol.workload import format_size
+from tests.coordinator.ground import spec
+from tests.coordinator.stage import NODE_BYTES, Stage
+
+
+@pytest.mark.parametrize(
+    ("size", "words"),
+    [
+        (0, ("0 bytes", "at least 4096")),
+        (-4096, ("-4096 bytes", "at least 4096")),
+        (1, ("1 bytes", " 4096 would be")),
+        (5000, ("5000 bytes", "4096 or 8192 would be")),
+        (
+            NODE_BYTES + 4096,
+            (format_size(NODE_BYTES + 4096), f"largest has {format_size(NODE_BYTES)}", "no more"),
+        ),
+    ],
+)
+def test_memory_that_no_vm_can_have_is_refused(size: int, words: tuple[str, ...]) -> None:
+    refusal = vm_checks.check_spec(Stage().scene, spec(size))
+
+    assert refusal is not None
+    assert refusal.status == 422
+    assert all(word in refusal.sentence for word in words), refusal.sentence
+    assert "4096 or 4096" not in refusal.sentence
+
+
+@pytest.mark.parametrize(("rate", "working_set"), [(-1, 0), (0, -1), (0, 8 * 4096 + 1)])
+def test_a_workload_that_does_not_fit_its_vm_is_refused(rate: int, working_set: int) -> None:
+    work = Workload("hotspot", rate, working_set)
+    refusal = vm_checks.check_spec(Stage().scene, VmSpec(8 * 4096, work, Fill.ZERO, 1))
+
+    assert refusal is not None
+    assert refusal.code == "bad-workload"
+    assert "0 to 32768 bytes" in refusal.sentence
+
+
+def test_every_size_from_one_page_to_the_largest_node_is_possible() -> None:
+    scene = Stage().scene
+    for size in (4096, 8192, NODE_BYTES - 4096, NODE_BYTES):
+        assert vm_checks.check_spec(scene, spec(size)) is None
+
+
+def test_names_are_short_and_plain() -> None:
+    for name in ("sql01", "SQL-01_a.b", "x" * 64):
+        assert vm_checks.check_vm_name(VmName(name)) is None
+    for name in ("", "a/b", "x" * 65, "a b", "sql01\n", "ü"):
+        refusal = vm_checks.check_vm_name(VmName(name))
+        assert refusal is not None, name
+        assert "letters, digits" in refusal.sentence
+
+
+def test_a_guest_that_keeps_its_work_on_a_disk_needs_one() -> None:
+    refusal = vm_checks.check_spec(
+        Stage().scene, VmSpec(8 * 4096, Workload("ledger"), Fill.ZERO, 1)
+    )
+
+    assert refusal is not None
+    assert (refusal.status, refusal.code) == (422, "no-disk")
+    assert "the VM has none: give it one, on a volume" in refusal.sentence
