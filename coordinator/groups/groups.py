@@ -8,7 +8,7 @@ from coordinator.groups.restarting import failover_limit
 from coordinator.groups.saving import goes_by_file
 from coordinator.groups.stops import KINDS
 from coordinator.storage.disks import queries
-from coordinator.storage.vm import disks as vm_disks
+from coordinator.storage.vm import group_disks
 from coordinator.store.disk_rows import DiskState
 from coordinator.store.group_rows import CONFIGURATION, MACHINE, GroupRow, ResourceRow
 from coordinator.store.rows import VmRow
@@ -114,7 +114,7 @@ def disk_resources(scene: Scene, row: VmRow) -> list[dict[str, Any]]:
             "restarts": 0,
             "reason": disk.reason,
         }
-        for disk in vm_disks.rows_of(scene, row.spec)
+        for disk in group_disks.rows_of(scene, row.spec)
     ]
 
 

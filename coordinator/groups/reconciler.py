@@ -8,7 +8,7 @@ from coordinator.groups.saving import GoOn, NotSaved
 from coordinator.groups.starts import Starts
 from coordinator.groups.stops import Deadlocked, Retry, TakeStopped
 from coordinator.groups.transfer_reconciler import TransferWatch
-from coordinator.storage.vm import disks
+from coordinator.storage.vm import group_disks
 from coordinator.store.group_rows import MACHINE
 from coordinator.store.rows import VmRow
 from coordinator.txn.context import Desk
@@ -81,7 +81,7 @@ class Tending:
         elif (ill := self._watching.ill(row)) is not None:
             self._end(agent, row, ill)
             self._note_stuck(row, agent)
-        elif not agent.has(row.name, row.epoch) and not disks.is_ready(scene, row):
+        elif not agent.has(row.name, row.epoch) and not group_disks.is_ready(scene, row):
             self._watching.forget(row.name)  # its disks come first
         elif not agent.has(row.name, row.epoch) and self._may_ask(agent, row):
             self._start(agent, row)

@@ -25,8 +25,8 @@ from coordinator.config import CoordinatorConfig, Network
 from coordinator.core import CoordinatorCore
 from coordinator.io.api.server import application
 from coordinator.leadership.io.role import Seat
+from coordinator.multicluster.io.cluster_host import Rooms
 from coordinator.multicluster.io.slot import LoneSeat
-from coordinator.multicluster.io.slots import Rooms
 from coordinator.store.io.etcd import EtcdStore
 from coordinator.store.io.sqlite import STORE, SqliteStore
 from protocol.errors import Refused

@@ -8,7 +8,7 @@ from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.groups.placement import best_node
 from coordinator.membership.views import OPERATOR_EVICTED
-from coordinator.quorum import assignment as votes
+from coordinator.quorum import assignment
 from coordinator.requests import Declined
 from coordinator.store.rows import VIEW, Dropped, ViewRow, VmRow, node_key, vm_key
 from coordinator.store.tombstones import EvictedRow, evicted_key
@@ -38,7 +38,7 @@ class Evict:
             for member in row.view.members
             if member.node == node
         )
-        view = View(next_number(scene), members, votes.next_config(scene, without=node))
+        view = View(next_number(scene), members, assignment.next_config(scene, without=node))
         written = ViewRow(
             view, row.held, scene.term, changed=True, dropped=dropped, left=left_by(row, members)
         )
@@ -70,7 +70,7 @@ def check_evictable(scene: Scene, node: NodeName) -> Declined | None:
     if not row.holds or scene.now < scene.calm_until:
         sentence = "The membership is changing just now: ask again in some seconds."
         return Declined(409, "view-pending", sentence)
-    return votes.would_lose_quorum(scene, node, evict=True)
+    return assignment.would_lose_quorum(scene, node, evict=True)
 
 
 def _inherited(scene: Scene, node: NodeName) -> list[VmRow]:

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.quorum import assignment as votes
+from coordinator.quorum import assignment
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries
 from coordinator.store.rows import node_key
@@ -74,7 +74,7 @@ def check_votes(scene: Scene, node: NodeName) -> Declined | None:
     """Without a member the cluster would stop: that is asked for by another word."""
     if scene.held is None or scene.held.incarnation_of(node) is None:
         return None
-    refusal = votes.would_lose_quorum(scene, node)
+    refusal = assignment.would_lose_quorum(scene, node)
     if refusal is None:
         return None
     sentence = f"{refusal.sentence} To stop all of them, stop the cluster (Stop-Cluster)."

@@ -9,7 +9,7 @@ from coordinator.groups.ownership import aborted, group_puts, seated
 from coordinator.migration import admission, options, queue
 from coordinator.migration.records import merged, unbegun, with_rounds
 from coordinator.requests import Declined
-from coordinator.storage.vm import disks
+from coordinator.storage.vm import group_disks
 from coordinator.store.disk_rows import disk_key
 from coordinator.store.prediction_row import Prediction
 from coordinator.store.queue_rows import QueuedRow, queued_key
@@ -206,13 +206,13 @@ class Commit:
         target, life = row.target, row.target_incarnation
         if target is None or life is None or not scene.may_own(target, life):
             return Declined(409, "target-left", f"node {target}, the target, left the membership")
-        if not disks.are_with(scene, vm, row):
+        if not group_disks.are_with(scene, vm, row):
             return Declined(409, "disk-elsewhere", f"node {target} has not the disk of {vm.name}")
         decided = replace(row, decision=Decision.COMMITTED, outcome=Outcome.COMPLETED)
         epoch = Epoch(vm.epoch + 1)
         moved = replace(vm, owner=target, owner_incarnation=life, epoch=epoch)
         return Draft(
-            relies=(VIEW, *(disk_key(disk.id) for disk in disks.rows_of(scene, vm.spec))),
+            relies=(VIEW, *(disk_key(disk.id) for disk in group_disks.rows_of(scene, vm.spec))),
             puts=(
                 (attempt_key(row.id), decided.data()),
                 (vm_key(vm.name), moved.data()),
@@ -239,7 +239,7 @@ class Abort:
         if row is None or row.decision is not Decision.OPEN:
             return self._too_late(row)
         outcome = Outcome.CANCELLED if self.cancelled else Outcome.FAILED
-        reason = self.reason + disks.way_back(scene, row)
+        reason = self.reason + group_disks.way_back(scene, row)
         decided = aborted(self.seen.into(row), outcome, reason)
         puts = [(attempt_key(row.id), decided.data())]
         vm = scene.book.vms.get(row.vm)

@@ -34,7 +34,7 @@ from coordinator.migration.machine import (
 )
 from coordinator.migration.records import with_rounds
 from coordinator.networks.networks import migration_networks, with_all_addresses
-from coordinator.storage.vm import disks
+from coordinator.storage.vm import group_disks
 from coordinator.store.rows import AttemptRow
 from coordinator.txn.context import Desk
 from protocol.messages import (
@@ -201,8 +201,8 @@ class Conductor:
         if under_way.step is not Step.STORAGE or vm is None:
             return
         goes_on = isinstance(under_way.state, Travelling | Reconciling)
-        if goes_on and disks.rows_of(self._desk.scene, vm.spec):
-            self._desk.pen.put(disks.HandOver(row.id), urgent=True)
+        if goes_on and group_disks.rows_of(self._desk.scene, vm.spec):
+            self._desk.pen.put(group_disks.HandOver(row.id), urgent=True)
 
     def returned(self, agent: Agent) -> None:
         """The agent has said Hello: what it reports of each of its attempts, or nothing."""

@@ -22,7 +22,7 @@ from coordinator.io.api.event_stream import SUBSCRIBERS_MAX, Feed
 from coordinator.io.api.metrics_page import MetricsPage
 from coordinator.io.api.openapi import document
 from coordinator.io.api.route import BASE, Call, Reply, Route, error
-from coordinator.io.api.schemas import requests as models
+from coordinator.io.api.schemas import requests
 from coordinator.io.api.validation_errors import sentence_of
 from protocol.errors import StoreError, StoreIndefinite
 
@@ -98,7 +98,7 @@ def application(
 
 
 async def _follow(request: web.Request, feed: Feed) -> web.StreamResponse:
-    query = _checked(models.FeedQuery, dict(request.query))
+    query = _checked(requests.FeedQuery, dict(request.query))
     if feed.full:
         sentence = f"{SUBSCRIBERS_MAX} subscribers listen already: close one of them."
         raise Refusal(HTTPStatus.SERVICE_UNAVAILABLE, "too-many-subscribers", sentence)
@@ -146,12 +146,12 @@ def _handler(route: Route) -> Callable[[web.Request], Awaitable[web.Response]]:
 
 def _check_name(name: str) -> None:
     """What is named in a refusal, in records and in the log is bounded and can be read."""
-    if len(name) > models.NAME_CHARS_MAX or not name.isprintable():
+    if len(name) > requests.NAME_CHARS_MAX or not name.isprintable():
         raise Refusal(
             HTTPStatus.NOT_FOUND,
             "not-found",
-            f"Nothing is called {name[: models.NAME_CHARS_MAX]!r}: names have 1 to "
-            f"{models.NAME_CHARS_MAX} characters, all of them printable.",
+            f"Nothing is called {name[: requests.NAME_CHARS_MAX]!r}: names have 1 to "
+            f"{requests.NAME_CHARS_MAX} characters, all of them printable.",
         )
 
 
@@ -164,7 +164,7 @@ async def _body(request: web.Request, route: Route) -> BaseModel:
             "not-json",
             f"The body is {request.content_type}: send application/json.",
         )
-    model = route.body or models.Body
+    model = route.body or requests.Body
     if not content and route.body_may_be_left_out:
         content = b"{}"
     checked: BaseModel = _checked(model, content)

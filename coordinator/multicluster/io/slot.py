@@ -5,8 +5,8 @@ from collections.abc import Collection
 from typing import Protocol
 
 from coordinator.io.api.event_stream import Feed
-from coordinator.io.api.handlers.clusters import House
-from coordinator.io.api.handlers.routes import Operations, routes
+from coordinator.io.api.handlers.multicluster import House
+from coordinator.io.api.handlers.registry import Operations, routes
 from coordinator.io.driver import Driver, Occupant
 from coordinator.leadership.io.role import Seat
 from coordinator.multicluster.routing import Known

@@ -7,7 +7,7 @@ from coordinator.connectivity.agents import Agent
 from coordinator.events import LinkId
 from coordinator.networks.networks import conditions, csv_order, networks_of, with_all_addresses
 from coordinator.storage.disks import fencing, queries
-from coordinator.storage.vm import disks as vm_disks
+from coordinator.storage.vm import group_disks
 from coordinator.storage.volumes.settings import volumes_root
 from coordinator.store.disk_rows import DiskRow
 from coordinator.txn.context import Desk
@@ -110,7 +110,7 @@ class Telling:
         owner = None if mode is VolumeMode.OFFLINE else owner_of(scene, row)
         head = self._desk.cluster, scene.term, agent.incarnation
         root, mode = volumes_root(scene.book.cluster), mode if owner else VolumeMode.OFFLINE
-        if vm_disks.is_private(row):
+        if group_disks.is_private(row):
             # No folder, and no way through the owner: who has files open there waits.
             root, mode = "", VolumeMode.DIRECT
             owner = owner if owner is not None and owner.incarnation == agent.incarnation else None

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from coordinator.eventlog import entries
 from coordinator.storage.disks import fencing, queries
 from coordinator.storage.disks.states import as_available, moved, owned_at
-from coordinator.storage.vm import disks as vm_disks
+from coordinator.storage.vm import group_disks
 from coordinator.store.disk_rows import (
     DiskRow,
     DiskState,
@@ -32,8 +32,8 @@ def given(scene: Scene, row: DiskRow, avoid: frozenset[NodeName]) -> DiskRow | N
     if not found:
         return None
     node: NodeName | None = row.move_to if row.move_to in found else found[0]
-    if vm_disks.is_private(row):
-        node = vm_disks.place(scene, row, found)
+    if group_disks.is_private(row):
+        node = group_disks.place(scene, row, found)
     pending = moved(row, "give")
     agent = None if node is None else scene.agents.at(node)
     if agent is None or pending is None:

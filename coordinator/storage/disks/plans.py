@@ -10,7 +10,7 @@ from coordinator.requests import Declined
 from coordinator.storage.disks import queries, quorum_disk
 from coordinator.storage.disks.owners import removed
 from coordinator.storage.disks.states import moved
-from coordinator.storage.vm import disks as vm_disks
+from coordinator.storage.vm import group_disks
 from coordinator.store.disk_rows import (
     DiskRow,
     DiskState,
@@ -124,7 +124,7 @@ class MoveDisk:
                 f" `csv move {row.volume}`."
             )
             return Declined(409, "use-csv", sentence)
-        if vm_disks.is_private(row):
+        if group_disks.is_private(row):
             return _moves_with_group(scene, row) if self.request is not None else None
         target = self._target(scene, row)
         if isinstance(target, Declined):
@@ -219,7 +219,7 @@ def _wanted(scene: Scene, word: str, volumes_only: bool) -> DiskRow | Declined:
 
 
 def _moves_with_group(scene: Scene, row: DiskRow) -> Declined:
-    vm = vm_disks.vm_of(scene, row)
+    vm = group_disks.vm_of(scene, row)
     if vm is None:
         return busy(row)
     sentence = (

@@ -9,7 +9,7 @@ from coordinator.storage.disks.fence_override import Exempt
 from coordinator.storage.disks.node_sync import Pace, Telling, networks_for_csv, without_key
 from coordinator.storage.disks.owners import LoseOwner, Own, TakeFormatted, TakeOwned, TakeReleased
 from coordinator.storage.disks.plans import MoveDisk, Release
-from coordinator.storage.vm import disks as vm_disks
+from coordinator.storage.vm import group_disks
 from coordinator.storage.vm.delete_cleanup import Removals
 from coordinator.storage.vm.move_reconciler import MoveWatch
 from coordinator.storage.volumes.checks import AskCheck, Checks
@@ -121,7 +121,7 @@ class DiskWatch:
         keys = [*(key for key, _ in draft.puts), *draft.deletes]
         # Maintenance begins when the last VM has stopped, and a VM's own disk goes where the VM is;
         # else VMs are none of a disk's business.
-        heeds_vms = any(r.maintenance or vm_disks.is_private(r) for r in rows)
+        heeds_vms = any(r.maintenance or group_disks.is_private(r) for r in rows)
         kinds = (*ROW_PREFIXES, "vm/") if heeds_vms else ROW_PREFIXES
         if rows and any(key == VIEW or key.startswith(kinds) for key in keys):
             self.look()
@@ -137,7 +137,7 @@ class DiskWatch:
         scene = self._desk.scene
         for vm in queries.users_of(scene, volume):
             row = scene.book.vms[vm]
-            if row.on and (not row.live or vm_disks.rows_of(scene, row.spec)):
+            if row.on and (not row.live or group_disks.rows_of(scene, row.spec)):
                 self._tending.tend(row)
 
     # ---- one disk
@@ -146,7 +146,7 @@ class DiskWatch:
         if row.role is DiskRole.WITNESS:
             return  # it has no owner; who holds it is a matter of votes
         scene, pen = self._desk.scene, self._desk.pen
-        if vm_disks.is_private(row):
+        if group_disks.is_private(row):
             self._look_for_stranded(row)
         if lives := fencing.order_for(scene, row):
             self._fence(row, lives)
@@ -176,10 +176,10 @@ class DiskWatch:
                 pen.put(Release(row.id))
             case DiskState.ONLINE if queries.must_leave(scene, row):
                 pen.put(MoveDisk(None, row.id))
-            case DiskState.ONLINE if vm_disks.follows(scene, row) is not None:
-                pen.put(vm_disks.Follow(row.id))
-            case DiskState.ONLINE if vm_disks.is_spare(scene, row):
-                pen.put(vm_disks.GiveBack(row.id))
+            case DiskState.ONLINE if group_disks.follows(scene, row) is not None:
+                pen.put(group_disks.Follow(row.id))
+            case DiskState.ONLINE if group_disks.is_spare(scene, row):
+                pen.put(group_disks.GiveBack(row.id))
             case DiskState.ONLINE if not self._pace.has_said((agent.link, "own", row.id)):
                 # On a new link: a leader that was deposed since may have had it released.
                 self._order_owner(agent, row)
@@ -209,7 +209,7 @@ class DiskWatch:
         """A VM whose node cannot have its disk fails there, and so it can go where that can be."""
         now = self._desk.scene.now
         shunned = {n for n, until in self._shunned.get(row.id, {}).items() if until > now}
-        vm = vm_disks.stranded(self._desk.scene, row, shunned)
+        vm = group_disks.stranded(self._desk.scene, row, shunned)
         if vm is None:
             self._stranded.pop(row.id, None)
         elif now - self._stranded.setdefault(row.id, now) >= STRANDED_S:

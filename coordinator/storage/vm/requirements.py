@@ -8,8 +8,7 @@ from coordinator.preconditions import (
 )
 from coordinator.requests import Declined
 from coordinator.storage.disks import fencing, queries
-from coordinator.storage.vm import disks
-from coordinator.storage.vm import disks as vm_disks
+from coordinator.storage.vm import group_disks
 from coordinator.store.disk_rows import DiskRow, disk_key
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import Scene
@@ -67,7 +66,7 @@ def why_waits(scene: Scene, spec: VmSpec) -> str:
         if out := fencing.departed(scene, row):
             names = ", ".join(life.incarnation for life in out)
             return f"{names} may still write to {volume}, and no node has removed that yet"
-        if not row.is_served and not vm_disks.is_private(row):
+        if not row.is_served and not group_disks.is_private(row):
             why = f": {row.reason}" if row.reason else ""
             return f"{volume}, where it has files, has no owner{why}"
     return ""
@@ -84,7 +83,7 @@ def is_reached(scene: Scene, node: NodeName, spec: VmSpec) -> bool:
     """
     agent = scene.agents.at(node)
     for row in rows_for(scene, spec):
-        if row is not None and vm_disks.is_private(row):
+        if row is not None and group_disks.is_private(row):
             if not any(able == node for _, _, able in queries.candidates(scene, row)):
                 return False
             continue
@@ -115,7 +114,7 @@ def check_source(scene: Scene, vm: VmRow) -> Declined | None:
     owner = scene.agents.living(vm.owner, vm.owner_incarnation)
     if owner is None or not scene.may_own(vm.owner, owner.incarnation):
         return source_away(vm)
-    if not disks.is_ready(scene, vm):
+    if not group_disks.is_ready(scene, vm):
         sentence = f"The disk of VM {vm.name} is not online on node {vm.owner} yet: wait for that."
         return Declined(409, "disk-pending", sentence)
     if not owner.online_at(vm.name, vm.epoch):

@@ -12,7 +12,7 @@ import aiohttp
 from coordinator.config import CoordinatorConfig, Network
 from coordinator.core import CoordinatorCore
 from coordinator.io.api.event_stream import Feed
-from coordinator.io.api.handlers.routes import Operations, routes
+from coordinator.io.api.handlers.registry import Operations, routes
 from coordinator.io.api.server import application
 from coordinator.io.driver import Driver
 from coordinator.io.program import serve_http

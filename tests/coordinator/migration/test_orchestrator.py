@@ -6,7 +6,7 @@ from coordinator.actions import PublishProgress, Send
 from coordinator.migration.attempts import Abort, Close, Commit
 from coordinator.migration.machine import Closed, Reconciling, Reserving, Settled, Travelling
 from coordinator.migration.orchestrator import Conductor
-from coordinator.storage.vm.disks import HandOver
+from coordinator.storage.vm.group_disks import HandOver
 from coordinator.store.disk_rows import DiskRow, DiskState, disk_key
 from coordinator.store.rows import vm_key
 from coordinator.txn.context import Desk

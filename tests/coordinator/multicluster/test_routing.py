@@ -7,7 +7,7 @@ from coordinator.requests import Declined
 from protocol.messages import Hello
 from protocol.names import ClusterId
 from tests.coordinator.ground import A, B, C
-from tests.coordinator.leadership.test_invalid_hello import stranger
+from tests.coordinator.leadership.test_hello_checks import stranger
 
 NOTHING = Known(node=False, cluster=False)
 NAMED = Known(node=True, cluster=False)

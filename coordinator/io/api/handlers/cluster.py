@@ -6,9 +6,7 @@ from http import HTTPStatus
 
 from coordinator.io.api.core_client import Asker, done
 from coordinator.io.api.route import Call, Reply, Route
-from coordinator.io.api.schemas import from_status, requests
-from coordinator.io.api.schemas import requests as models
-from coordinator.io.api.schemas import responses as answers
+from coordinator.io.api.schemas import from_status, requests, responses
 from coordinator.io.api.schemas.responses import Cluster, ClusterNamed
 from coordinator.requests import (
     EvictNode,
@@ -56,7 +54,7 @@ class ClusterOperations:
         return Reply(OK, found)
 
     async def form(self, call: Call) -> Reply:
-        body: models.FormBody = call.body
+        body: requests.FormBody = call.body
         delay_s = self._timing.delay_s if body.delay_s is None else body.delay_s
         threshold = self._timing.threshold if body.threshold is None else body.threshold
         wanted = FormCluster(
@@ -195,7 +193,7 @@ def _names(nodes: list[str]) -> tuple[NodeName, ...]:
     return tuple(NodeName(node) for node in nodes)
 
 
-def _witness(body: models.WitnessBody | None) -> Witness | None:
+def _witness(body: requests.WitnessBody | None) -> Witness | None:
     return None if body is None else Witness(body.name, body.kind, body.path)
 
 
@@ -205,7 +203,7 @@ def cluster_routes(do: ClusterOperations) -> tuple[Route, ...]:
 
 def _of_the_cluster(do: ClusterOperations) -> tuple[Route, ...]:
     return (
-        Route("GET", "/status", "status", "The cluster at a glance", answers.Status, do.status),
+        Route("GET", "/status", "status", "The cluster at a glance", responses.Status, do.status),
         Route(
             "GET",
             "/cluster",
@@ -220,10 +218,10 @@ def _of_the_cluster(do: ClusterOperations) -> tuple[Route, ...]:
             "/cluster",
             "formCluster",
             "Form a cluster; answered when its view holds",
-            answers.Status,
+            responses.Status,
             do.form,
             CREATED,
-            body=models.FormBody,
+            body=requests.FormBody,
             refusals=(REFUSED,),
         ),
         Route(
@@ -240,7 +238,7 @@ def _of_the_cluster(do: ClusterOperations) -> tuple[Route, ...]:
             "/cluster/properties",
             "properties",
             "Properties with ranges and defaults",
-            list[answers.Property],
+            list[responses.Property],
             do.properties,
         ),
         Route(
@@ -248,7 +246,7 @@ def _of_the_cluster(do: ClusterOperations) -> tuple[Route, ...]:
             "/cluster/properties",
             "setProperties",
             "Set one or several: all or none",
-            list[answers.Property],
+            list[responses.Property],
             do.set_properties,
             body=requests.PropertiesBody,
             refusals=(ABSENT, REFUSED),
@@ -263,7 +261,7 @@ def _of_quorum(do: ClusterOperations) -> tuple[Route, ...]:
             "/quorum",
             "quorum",
             "Every voter, the sum, and what may fail yet",
-            answers.QuorumInFull,
+            responses.QuorumInFull,
             do.quorum,
         ),
         Route(
@@ -271,7 +269,7 @@ def _of_quorum(do: ClusterOperations) -> tuple[Route, ...]:
             "/quorum",
             "setQuorum",
             "Change mode and witness while the cluster runs",
-            answers.QuorumInFull,
+            responses.QuorumInFull,
             do.set_quorum,
             body=requests.QuorumBody,
             refusals=(REFUSED,),
@@ -281,7 +279,7 @@ def _of_quorum(do: ClusterOperations) -> tuple[Route, ...]:
             "/quorum/force",
             "forceQuorum",
             "Run on these nodes without a quorum",
-            answers.QuorumInFull,
+            responses.QuorumInFull,
             do.force,
             body=requests.ForceBody,
             refusals=(ABSENT, REFUSED),
@@ -291,16 +289,16 @@ def _of_quorum(do: ClusterOperations) -> tuple[Route, ...]:
 
 def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
     return (
-        Route("GET", "/nodes", "nodes", "All nodes", list[answers.Node], do.nodes),
+        Route("GET", "/nodes", "nodes", "All nodes", list[responses.Node], do.nodes),
         Route(
             "POST",
             "/nodes",
             "joinNode",
             "Let a node join; answered when its view holds",
-            answers.Status,
+            responses.Status,
             do.join,
             CREATED,
-            body=models.JoinBody,
+            body=requests.JoinBody,
             refusals=(REFUSED,),
         ),
         Route(
@@ -308,7 +306,7 @@ def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
             "/nodes/{node}",
             "node",
             "One node",
-            answers.Node,
+            responses.Node,
             do.node,
             refusals=(ABSENT,),
         ),
@@ -317,7 +315,7 @@ def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
             "/nodes/{node}",
             "weighNode",
             "Take a node's vote, or give it back",
-            answers.QuorumInFull,
+            responses.QuorumInFull,
             do.weigh,
             body=requests.WeightBody,
             refusals=(ABSENT, REFUSED),
@@ -327,7 +325,7 @@ def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
             "/nodes/{node}/migration-rate",
             "limitNode",
             "How fast its migrations may be",
-            answers.Node,
+            responses.Node,
             do.limit,
             body=requests.LimitBody,
             refusals=(ABSENT, REFUSED),
@@ -337,7 +335,7 @@ def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
             "/nodes/{node}",
             "evictNode",
             "Remove a node and its vote for good",
-            answers.NodeNamed,
+            responses.NodeNamed,
             do.evict,
             refusals=(ABSENT, REFUSED),
         ),
@@ -346,10 +344,10 @@ def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
             "/nodes/{node}/pause",
             "pauseNode",
             "Pause a node; `drain` moves its VMs",
-            answers.NodeNamed,
+            responses.NodeNamed,
             do.pause,
             ACCEPTED,
-            body=models.PauseBody,
+            body=requests.PauseBody,
             refusals=(ABSENT, REFUSED),
         ),
         Route(
@@ -357,7 +355,7 @@ def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
             "/nodes/{node}/resume",
             "resumeNode",
             "Let a paused node accept groups",
-            answers.NodeNamed,
+            responses.NodeNamed,
             do.resume,
             ACCEPTED,
             refusals=(ABSENT, REFUSED),
@@ -367,7 +365,7 @@ def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
             "/nodes/{node}/stop",
             "stopNode",
             "Stop its cluster service; groups move",
-            answers.NodeNamed,
+            responses.NodeNamed,
             do.stop,
             ACCEPTED,
             refusals=(ABSENT, REFUSED),
@@ -377,7 +375,7 @@ def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
             "/nodes/{node}/start",
             "startNode",
             "Start it again: it joins when it can",
-            answers.NodeNamed,
+            responses.NodeNamed,
             do.start,
             ACCEPTED,
             refusals=(ABSENT, REFUSED),
@@ -387,13 +385,13 @@ def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
 
 def _of_networks(do: ClusterOperations) -> tuple[Route, ...]:
     return (
-        Route("GET", "/networks", "networks", "All networks", list[answers.Network], do.networks),
+        Route("GET", "/networks", "networks", "All networks", list[responses.Network], do.networks),
         Route(
             "GET",
             "/networks/{network}",
             "network",
             "One network",
-            answers.Network,
+            responses.Network,
             do.network,
             refusals=(ABSENT,),
         ),
@@ -402,7 +400,7 @@ def _of_networks(do: ClusterOperations) -> tuple[Route, ...]:
             "/networks/{network}",
             "setNetwork",
             "Change role, metric or limit",
-            answers.Network,
+            responses.Network,
             do.set_network,
             body=requests.NetworkBody,
             refusals=(ABSENT, REFUSED),
@@ -412,7 +410,7 @@ def _of_networks(do: ClusterOperations) -> tuple[Route, ...]:
             "/migration-networks",
             "migrationNetworks",
             "What migrations try, in order",
-            answers.MigrationNetworks,
+            responses.MigrationNetworks,
             do.migration_networks,
         ),
         Route(
@@ -420,7 +418,7 @@ def _of_networks(do: ClusterOperations) -> tuple[Route, ...]:
             "/migration-networks",
             "setMigrationNetworks",
             "Their order, and exclusions",
-            answers.MigrationNetworks,
+            responses.MigrationNetworks,
             do.set_migration_networks,
             body=requests.MigrationNetworksBody,
             refusals=(ABSENT, REFUSED),

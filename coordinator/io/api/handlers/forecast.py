@@ -5,8 +5,8 @@ from http import HTTPStatus
 from coordinator.io.api.core_client import Asker
 from coordinator.io.api.handlers.migration_options import choices
 from coordinator.io.api.route import Call, Reply, Route
-from coordinator.io.api.schemas import forecast_requests
-from coordinator.io.api.schemas.forecast_requests import EstimateBody
+from coordinator.io.api.schemas import forecast
+from coordinator.io.api.schemas.forecast import EstimateBody
 from coordinator.requests import EstimateDrain, EstimateVm
 from protocol.names import NodeName, VmName
 
@@ -34,7 +34,7 @@ def forecast_routes(do: ForecastOperations) -> tuple[Route, ...]:
             "/vms/{vm}/estimate",
             "estimateVm",
             "Foretell a migration of a running VM",
-            forecast_requests.Estimate,
+            forecast.Estimate,
             do.vm,
             body=EstimateBody,
             refusals=refusals,
@@ -44,7 +44,7 @@ def forecast_routes(do: ForecastOperations) -> tuple[Route, ...]:
             "/nodes/{node}/estimate",
             "estimateDrain",
             "Foretell a drain of a node",
-            forecast_requests.DrainEstimate,
+            forecast.DrainEstimate,
             do.drain,
             refusals=refusals,
         ),

@@ -5,8 +5,7 @@ from typing import Any
 
 from coordinator.io.api.core_client import Asker, done
 from coordinator.io.api.route import Call, Reply, Route
-from coordinator.io.api.schemas import requests
-from coordinator.io.api.schemas import responses as answers
+from coordinator.io.api.schemas import requests, responses
 from coordinator.requests import (
     FailResource,
     MoveGroup,
@@ -101,13 +100,13 @@ def _pairs(body: requests.SettingsBody) -> tuple[tuple[str, Any], ...]:
 
 def group_routes(do: GroupOperations) -> tuple[Route, ...]:
     return (
-        Route("GET", "/groups", "groups", "All groups", list[answers.Group], do.groups),
+        Route("GET", "/groups", "groups", "All groups", list[responses.Group], do.groups),
         Route(
             "GET",
             "/groups/{group}",
             "group",
             "One group",
-            answers.Group,
+            responses.Group,
             do.group,
             refusals=(ABSENT,),
         ),
@@ -116,7 +115,7 @@ def group_routes(do: GroupOperations) -> tuple[Route, ...]:
             "/groups/{group}",
             "setGroup",
             "Change settings: all or none",
-            answers.Group,
+            responses.Group,
             do.set_group,
             body=requests.SettingsBody,
             refusals=(ABSENT, REFUSED),
@@ -126,7 +125,7 @@ def group_routes(do: GroupOperations) -> tuple[Route, ...]:
             "/groups/{group}/move",
             "moveGroup",
             "Take it offline, and online elsewhere",
-            answers.Moved,
+            responses.Moved,
             do.move,
             ACCEPTED,
             body=requests.MoveBody,
@@ -137,7 +136,7 @@ def group_routes(do: GroupOperations) -> tuple[Route, ...]:
             "/groups/{group}/start",
             "startGroup",
             "Bring it online",
-            answers.Group,
+            responses.Group,
             do.start,
             ACCEPTED,
             refusals=(ABSENT, REFUSED),
@@ -147,7 +146,7 @@ def group_routes(do: GroupOperations) -> tuple[Route, ...]:
             "/groups/{group}/stop",
             "stopGroup",
             "Take it offline",
-            answers.Group,
+            responses.Group,
             do.stop,
             ACCEPTED,
             refusals=(ABSENT, REFUSED),
@@ -157,7 +156,7 @@ def group_routes(do: GroupOperations) -> tuple[Route, ...]:
             "/resources",
             "resources",
             "All resources",
-            list[answers.Resource],
+            list[responses.Resource],
             do.resources,
         ),
         Route(
@@ -165,7 +164,7 @@ def group_routes(do: GroupOperations) -> tuple[Route, ...]:
             "/resources/{resource}",
             "resource",
             "One resource",
-            answers.Resource,
+            responses.Resource,
             do.resource,
             refusals=(ABSENT,),
         ),
@@ -174,7 +173,7 @@ def group_routes(do: GroupOperations) -> tuple[Route, ...]:
             "/resources/{resource}",
             "setResource",
             "Change settings: all or none",
-            answers.Resource,
+            responses.Resource,
             do.set_resource,
             body=requests.SettingsBody,
             refusals=(ABSENT, REFUSED),
@@ -184,7 +183,7 @@ def group_routes(do: GroupOperations) -> tuple[Route, ...]:
             "/resources/{resource}/fail",
             "failResource",
             "Let it fail once, as a test",
-            answers.Resource,
+            responses.Resource,
             do.fail,
             ACCEPTED,
             refusals=(ABSENT, REFUSED),

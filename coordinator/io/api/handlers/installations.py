@@ -7,8 +7,8 @@ from pydantic import Field
 from coordinator.io.api.core_client import Asker, done
 from coordinator.io.api.route import Call, Reply, Route
 from coordinator.io.api.schemas import from_status
+from coordinator.io.api.schemas.base import Answered
 from coordinator.io.api.schemas.requests import Body
-from coordinator.io.api.schemas.response import Answered
 from coordinator.requests import SetInstallation
 from protocol.installation import Edition, Management
 from protocol.names import NodeName

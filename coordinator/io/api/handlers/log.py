@@ -5,8 +5,7 @@ from http import HTTPStatus
 from coordinator.io.api.event_stream import Feed
 from coordinator.io.api.log_query import LogFilter
 from coordinator.io.api.route import Call, Reply, Route
-from coordinator.io.api.schemas import requests as models
-from coordinator.io.api.schemas import responses as answers
+from coordinator.io.api.schemas import requests, responses
 
 
 class LogOperations:
@@ -16,7 +15,7 @@ class LogOperations:
         self._feed = feed
 
     async def log(self, call: Call) -> Reply:
-        query: models.LogQuery = call.query
+        query: requests.LogQuery = call.query
         wanted = LogFilter(
             query.since, query.until, query.level, query.node, query.id or (), query.group
         )
@@ -31,8 +30,8 @@ def log_routes(do: LogOperations) -> tuple[Route, ...]:
             "/log",
             "log",
             "Events, oldest first: the newest, or those behind `after`",
-            list[answers.LogEvent],
+            list[responses.LogEvent],
             do.log,
-            query=models.LogQuery,
+            query=requests.LogQuery,
         ),
     )

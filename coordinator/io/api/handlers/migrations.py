@@ -6,9 +6,7 @@ from typing import Any
 from coordinator.io.api.core_client import Asker
 from coordinator.io.api.handlers.migration_options import choices
 from coordinator.io.api.route import Call, Reply, Route
-from coordinator.io.api.schemas import attempts, from_status
-from coordinator.io.api.schemas import requests as models
-from coordinator.io.api.schemas import responses as answers
+from coordinator.io.api.schemas import attempts, from_status, requests, responses
 from coordinator.requests import (
     CancelAttempt,
     MigrateVm,
@@ -26,7 +24,7 @@ class MigrationOperations:
         self._asker = asker
 
     async def migrate(self, call: Call) -> Reply:
-        body: models.MigrateBody = call.body
+        body: requests.MigrateBody = call.body
         vm = VmName(call.names["vm"])
         target = None if body.to is None else NodeName(body.to)
         reply = await self._asker.ask(
@@ -47,7 +45,7 @@ class MigrationOperations:
         return None
 
     async def attempts(self, call: Call) -> Reply:
-        query: models.AttemptsQuery = call.query
+        query: requests.AttemptsQuery = call.query
         found = [
             data
             for data in reversed(self._asker.picture.attempts)
@@ -81,10 +79,10 @@ def migration_routes(do: MigrationOperations) -> tuple[Route, ...]:
             "/vms/{vm}/migrate",
             "migrateVm",
             "Begin a live migration of a running VM",
-            answers.Asked,
+            responses.Asked,
             do.migrate,
             ACCEPTED,
-            body=models.MigrateBody,
+            body=requests.MigrateBody,
             refusals=(ABSENT, REFUSED),
         ),
         Route(
@@ -94,7 +92,7 @@ def migration_routes(do: MigrationOperations) -> tuple[Route, ...]:
             "Attempts with their records, the newest first",
             list[attempts.Attempt],
             do.attempts,
-            query=models.AttemptsQuery,
+            query=requests.AttemptsQuery,
         ),
         Route(
             "GET",
@@ -110,7 +108,7 @@ def migration_routes(do: MigrationOperations) -> tuple[Route, ...]:
             "/attempts/{attempt}/cancel",
             "cancelAttempt",
             "Cancel it if not decided",
-            answers.Asked,
+            responses.Asked,
             do.cancel,
             ACCEPTED,
             refusals=(ABSENT, REFUSED),

@@ -8,8 +8,7 @@ from pydantic import Field
 from coordinator.io.api.core_client import Asker, done
 from coordinator.io.api.handlers.vms import wanted
 from coordinator.io.api.route import Call, Reply, Route
-from coordinator.io.api.schemas import from_status
-from coordinator.io.api.schemas import responses as answers
+from coordinator.io.api.schemas import from_status, responses
 from coordinator.io.api.schemas.requests import PATH_CHARS_MAX, Body, CreateBody, Name
 from coordinator.requests import (
     CancelTransfer,
@@ -85,7 +84,7 @@ def transfer_routes(do: TransferOperations) -> tuple[Route, ...]:
             "/vms/{vm}/save",
             "saveVm",
             "Stop a VM with its memory in a file",
-            answers.Vm,
+            responses.Vm,
             do.save,
             ACCEPTED,
             refusals=refusals,
@@ -95,7 +94,7 @@ def transfer_routes(do: TransferOperations) -> tuple[Route, ...]:
             "/vms/{vm}/discard-state",
             "discardState",
             "Give up what was saved of it",
-            answers.Vm,
+            responses.Vm,
             do.discard,
             refusals=refusals,
         ),
@@ -104,7 +103,7 @@ def transfer_routes(do: TransferOperations) -> tuple[Route, ...]:
             "/vms/{vm}/export",
             "exportVm",
             "Copy a VM that is off into a folder",
-            answers.TransferAsked,
+            responses.TransferAsked,
             do.export,
             ACCEPTED,
             body=ExportBody,
@@ -115,7 +114,7 @@ def transfer_routes(do: TransferOperations) -> tuple[Route, ...]:
             "/imports",
             "importVm",
             "Make a VM of what an export has left in a folder",
-            answers.TransferAsked,
+            responses.TransferAsked,
             do.bring_in,
             ACCEPTED,
             body=ImportBody,
@@ -126,7 +125,7 @@ def transfer_routes(do: TransferOperations) -> tuple[Route, ...]:
             "/vms/{vm}/cancel-transfer",
             "cancelTransfer",
             "Cancel either of them",
-            answers.TransferAsked,
+            responses.TransferAsked,
             do.cancel,
             ACCEPTED,
             refusals=refusals,

@@ -4,8 +4,7 @@ from http import HTTPStatus
 
 from coordinator.io.api.core_client import Asker
 from coordinator.io.api.route import Call, Reply, Route, error
-from coordinator.io.api.schemas import from_status
-from coordinator.io.api.schemas import validation as models
+from coordinator.io.api.schemas import from_status, validation
 from coordinator.requests import CancelValidation, ValidateNodes
 from coordinator.store.validation_row import RUNNING
 from coordinator.validation.catalogue import TESTS
@@ -26,7 +25,7 @@ class ValidationOperations:
         )
 
     async def begin(self, call: Call) -> Reply:
-        body: models.ValidateBody = call.body
+        body: validation.ValidateBody = call.body
         nodes = tuple(map(NodeName, body.nodes))
         wanted = ValidateNodes(nodes, tuple(body.include), tuple(body.ignore), body.report)
         return await self._asker.ask(wanted, ACCEPTED)
@@ -83,7 +82,7 @@ def validation_routes(do: ValidationOperations) -> tuple[Route, ...]:
             "/validation-tests",
             "validationTests",
             "All tests that there are",
-            list[models.KnownTest],
+            list[validation.KnownTest],
             do.tests,
         ),
         Route(
@@ -91,10 +90,10 @@ def validation_routes(do: ValidationOperations) -> tuple[Route, ...]:
             "/validations",
             "validate",
             "Begin to test nodes, in a cluster or before",
-            models.Begun,
+            validation.Begun,
             do.begin,
             ACCEPTED,
-            body=models.ValidateBody,
+            body=validation.ValidateBody,
             refusals=(absent, refused),
         ),
         Route(
@@ -102,7 +101,7 @@ def validation_routes(do: ValidationOperations) -> tuple[Route, ...]:
             "/validations",
             "validations",
             "Validations, the newest first",
-            list[models.ValidationShort],
+            list[validation.ValidationShort],
             do.all,
         ),
         Route(
@@ -110,7 +109,7 @@ def validation_routes(do: ValidationOperations) -> tuple[Route, ...]:
             "/validations/{validation}",
             "validation",
             "One, with what was found so far",
-            models.Validation,
+            validation.Validation,
             do.one,
             refusals=(absent,),
         ),
@@ -119,7 +118,7 @@ def validation_routes(do: ValidationOperations) -> tuple[Route, ...]:
             "/validations/{validation}/report",
             "validationReport",
             "Its report",
-            models.Report,
+            validation.Report,
             do.report,
             refusals=(absent, refused),
         ),
@@ -128,7 +127,7 @@ def validation_routes(do: ValidationOperations) -> tuple[Route, ...]:
             "/validations/{validation}/cancel",
             "cancelValidation",
             "End it early",
-            models.Begun,
+            validation.Begun,
             do.cancel,
             ACCEPTED,
             refusals=(absent, refused),

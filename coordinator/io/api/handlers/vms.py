@@ -6,9 +6,7 @@ from http import HTTPStatus
 
 from coordinator.io.api.core_client import Asker, done
 from coordinator.io.api.route import Call, Reply, Route
-from coordinator.io.api.schemas import from_status, requests
-from coordinator.io.api.schemas import requests as models
-from coordinator.io.api.schemas import responses as answers
+from coordinator.io.api.schemas import from_status, requests, responses
 from coordinator.io.api.schemas.requests import CreateBody
 from coordinator.requests import (
     CancelStorageMove,
@@ -51,7 +49,7 @@ class VmOperations:
         return Reply(status, from_status.vm(found))
 
     async def create(self, call: Call) -> Reply:
-        body: models.CreateBody = call.body
+        body: requests.CreateBody = call.body
         created = await self._asker.ask(wanted(body), HTTPStatus.CREATED)
         return self._with_vm(created, body.name)
 
@@ -80,7 +78,7 @@ class VmOperations:
 
     async def move_storage(self, call: Call) -> Reply:
         vm = VmName(call.names["vm"])
-        body: models.MoveStorageBody = call.body
+        body: requests.MoveStorageBody = call.body
         return await self._asker.ask(MoveVmStorage(vm, body.to), HTTPStatus.ACCEPTED)
 
     async def cancel_storage_move(self, call: Call) -> Reply:
@@ -121,16 +119,16 @@ def vm_routes(do: VmOperations) -> tuple[Route, ...]:
 
 def _of_vms(do: VmOperations) -> tuple[Route, ...]:
     return (
-        Route("GET", "/vms", "vms", "All VMs", list[answers.Vm], do.vms),
+        Route("GET", "/vms", "vms", "All VMs", list[responses.Vm], do.vms),
         Route(
             "POST",
             "/vms",
             "createVm",
             "Create a VM and, unless told otherwise, start it",
-            answers.Vm,
+            responses.Vm,
             do.create,
             CREATED,
-            body=models.CreateBody,
+            body=requests.CreateBody,
             refusals=(ABSENT, REFUSED),
         ),
         Route(
@@ -138,7 +136,7 @@ def _of_vms(do: VmOperations) -> tuple[Route, ...]:
             "/vms/{vm}",
             "vm",
             "One VM",
-            answers.Vm,
+            responses.Vm,
             do.vm,
             refusals=(ABSENT,),
         ),
@@ -147,7 +145,7 @@ def _of_vms(do: VmOperations) -> tuple[Route, ...]:
             "/vms/{vm}",
             "setVm",
             "Change a VM that is off",
-            answers.Vm,
+            responses.Vm,
             do.set_vm,
             body=requests.VmSettingsBody,
             refusals=(ABSENT, REFUSED),
@@ -157,7 +155,7 @@ def _of_vms(do: VmOperations) -> tuple[Route, ...]:
             "/vms/{vm}",
             "deleteVm",
             "Delete a VM that is off",
-            answers.VmNamed,
+            responses.VmNamed,
             do.delete,
             refusals=(ABSENT, REFUSED),
         ),
@@ -166,7 +164,7 @@ def _of_vms(do: VmOperations) -> tuple[Route, ...]:
             "/vms/{vm}/start",
             "startVm",
             "Start a VM; answered when it is decided",
-            answers.Vm,
+            responses.Vm,
             do.start,
             ACCEPTED,
             refusals=(ABSENT, REFUSED),
@@ -176,7 +174,7 @@ def _of_vms(do: VmOperations) -> tuple[Route, ...]:
             "/vms/{vm}/stop",
             "stopVm",
             "Stop a VM; answered when it is decided",
-            answers.Vm,
+            responses.Vm,
             do.stop,
             ACCEPTED,
             refusals=(ABSENT, REFUSED),
@@ -191,10 +189,10 @@ def _of_files(do: VmOperations) -> tuple[Route, ...]:
             "/vms/{vm}/move-storage",
             "moveStorage",
             "Move its files to another volume",
-            answers.StorageMoveAsked,
+            responses.StorageMoveAsked,
             do.move_storage,
             ACCEPTED,
-            body=models.MoveStorageBody,
+            body=requests.MoveStorageBody,
             refusals=(ABSENT, REFUSED),
         ),
         Route(
@@ -202,7 +200,7 @@ def _of_files(do: VmOperations) -> tuple[Route, ...]:
             "/vms/{vm}/cancel-storage-move",
             "cancelStorageMove",
             "Cancel that move",
-            answers.StorageMoveAsked,
+            responses.StorageMoveAsked,
             do.cancel_storage_move,
             ACCEPTED,
             refusals=(ABSENT, REFUSED),

@@ -2,8 +2,8 @@
 
 from pydantic import Field
 
-from coordinator.io.api.schemas.forecast_requests import Explained, Predicted
-from coordinator.io.api.schemas.response import Answered
+from coordinator.io.api.schemas.base import Answered
+from coordinator.io.api.schemas.forecast import Explained, Predicted
 from protocol.migration_options import Compress, Marking
 from protocol.names import Outcome, Priority, Verify
 

@@ -5,7 +5,7 @@ from typing import Any
 from pydantic import Field
 
 from coordinator.io.api.schemas.attempts import Attempt
-from coordinator.io.api.schemas.response import Answered
+from coordinator.io.api.schemas.base import Answered
 from protocol.names import (
     GroupState,
     NodeState,

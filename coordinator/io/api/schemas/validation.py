@@ -4,8 +4,8 @@ from typing import Annotated
 
 from pydantic import Field
 
+from coordinator.io.api.schemas.base import Answered
 from coordinator.io.api.schemas.requests import NAME_CHARS_MAX, NODES_MAX, Body, Name
-from coordinator.io.api.schemas.response import Answered
 
 TESTS_MAX = 100
 TestNames = Annotated[

@@ -2,7 +2,7 @@
 
 from pydantic import Field
 
-from coordinator.io.api.schemas.response import Answered
+from coordinator.io.api.schemas.base import Answered
 
 
 class Evidence(Answered):

@@ -6,8 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from coordinator.io.api.event_stream import KEPT_EVENTS, PAGE_EVENTS, SUBSCRIBERS_MAX
-from coordinator.io.api.schemas import attempts
-from coordinator.io.api.schemas import responses as answers
+from coordinator.io.api.schemas import attempts, responses
 from coordinator.store.interface import Put, Txn
 from coordinator.store.io.sqlite import SqliteStore
 from coordinator.store.rows import COUNTER, event_key
@@ -53,10 +52,10 @@ async def test_a_subscriber_is_told_of_what_happens_from_now_on() -> None:
 
         while (event := await stream.next("event"))["id"] != 1061:
             pass
-        answers.LogEvent.model_validate(event)
+        responses.LogEvent.model_validate(event)
         assert event["index"] > 5
         while (state := await stream.next("state"))["cluster"] != "lab":
-            answers.Status.model_validate(state)
+            responses.Status.model_validate(state)
 
 
 async def test_who_comes_back_goes_on_behind_the_last_event_it_has_seen() -> None:

@@ -8,9 +8,8 @@ import pytest
 from openapi_spec_validator import OpenAPIV31SpecValidator
 from pydantic import TypeAdapter
 
-from coordinator.io.api.schemas import attempts
-from coordinator.io.api.schemas import responses as answers
-from coordinator.io.api.schemas.response import Answered
+from coordinator.io.api.schemas import attempts, responses
+from coordinator.io.api.schemas.base import Answered
 from coordinator.io.api.server import BODY_BYTES_MAX
 from tests.coordinator.io.scripted import Bench, ScriptedAgent, coordinator
 
@@ -36,7 +35,7 @@ async def test_before_there_is_a_cluster_status_names_the_nodes_that_are_availab
 
         status = await bench.get("/status")
 
-    check_shape(answers.Status, status)
+    check_shape(responses.Status, status)
     assert (status["cluster"], status["available"]) == (None, ["node1"])
     assert status["leader"] == "here"
 
@@ -48,7 +47,7 @@ async def test_a_cluster_forms_and_is_answered_once_its_view_holds() -> None:
         status, body = await bench.post("/cluster", name="lab", nodes=["node1", "node2"])
 
         assert status == 201
-        check_shape(answers.Status, body)
+        check_shape(responses.Status, body)
         assert body["quorum"] == {
             **{"mode": "NodeMajority", "votes": 2, "present": 2, "needed": 2},
             **{"has_quorum": True, "forced": False, "may_fail": 0, "witness": None},
@@ -57,8 +56,8 @@ async def test_a_cluster_forms_and_is_answered_once_its_view_holds() -> None:
             ("node1", "Up"),
             ("node2", "Up"),
         ]
-        check_shape(list[answers.Node], await bench.get("/nodes"))
-        check_shape(list[answers.Network], await bench.get("/networks"))
+        check_shape(list[responses.Node], await bench.get("/nodes"))
+        check_shape(list[responses.Network], await bench.get("/networks"))
 
 
 async def test_a_node_joins_a_cluster_that_is_there() -> None:
@@ -75,8 +74,8 @@ async def test_a_node_joins_a_cluster_that_is_there() -> None:
 async def test_a_vm_lives_from_its_creation_to_its_deletion() -> None:
     async with coordinator() as bench:
         await bench_of_two(bench)
-        check_shape(list[answers.Group], await bench.get("/groups"))
-        check_shape(list[answers.Vm], await bench.get("/vms"))
+        check_shape(list[responses.Group], await bench.get("/groups"))
+        check_shape(list[responses.Vm], await bench.get("/vms"))
 
         status, vm = await bench.post("/vms/sql01/stop")
         assert (status, vm["wish"]) == (202, "off")
@@ -152,7 +151,7 @@ async def test_a_refused_migration_is_answered_with_its_record() -> None:
         status, body = await bench.post("/vms/sql01/migrate", to="node1")
 
         assert status == 409
-        check_shape(answers.Error, body)
+        check_shape(responses.Error, body)
         assert body["error"]["code"] == "same-node"
         assert body["record"]["outcome"] == "refused"
         assert body["record"]["reason"] == body["error"]["message"]
@@ -191,7 +190,7 @@ async def test_the_log_tells_the_newest_or_what_follows_an_event() -> None:
 
         log = await bench.get("/log?after=0")
 
-        check_shape(list[answers.LogEvent], log)
+        check_shape(list[responses.LogEvent], log)
         assert [event["index"] for event in log] == list(range(1, len(log) + 1))
         assert await bench.get("/log?limit=2") == log[-2:]
         assert await bench.get("/log?after=1&limit=2") == log[1:3]

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 from pydantic import TypeAdapter
 
-from coordinator.io.api.schemas import responses as answers
+from coordinator.io.api.schemas import responses
 from tests.coordinator.io.scripted import Bench, ScriptedAgent, coordinator
 
 
@@ -29,7 +29,7 @@ async def test_properties_have_their_defaults_and_ranges() -> None:
 
         listed = await bench.get("/cluster/properties")
 
-    check_shape(list[answers.Property], listed)
+    check_shape(list[responses.Property], listed)
     delay = next(row for row in listed if row["name"] == "SameSubnetDelay")
     assert (delay["default"], delay["least"], delay["most"], delay["unit"]) == (
         *(1000, 250, 2000, "ms"),
@@ -95,7 +95,7 @@ async def test_quorum_shows_every_voter_and_what_may_fail() -> None:
 
         quorum = await bench.get("/quorum")
 
-    check_shape(answers.QuorumInFull, quorum)
+    check_shape(responses.QuorumInFull, quorum)
     assert (quorum["mode"], quorum["votes"], quorum["needed"]) == ("NodeMajority", 3, 2)
     assert (quorum["may_fail"], quorum["outlook"]) == (1, "It can lose 1 more vote.")
     assert [(v["name"], v["votes"], v["counted"]) for v in quorum["nodes"]] == [
@@ -107,7 +107,7 @@ async def test_before_there_is_a_cluster_there_is_no_quorum() -> None:
     async with coordinator() as bench:
         quorum = await bench.get("/quorum")
 
-    check_shape(answers.QuorumInFull, quorum)
+    check_shape(responses.QuorumInFull, quorum)
     assert (quorum["mode"], quorum["has_quorum"]) == (None, False)
 
 
@@ -186,7 +186,7 @@ async def test_a_cluster_is_formed_with_a_witness_and_a_personality(tmp_path: Pa
 
         assert status == 201, said
         quorum = await bench.get("/quorum")
-        check_shape(answers.QuorumInFull, quorum)
+        check_shape(responses.QuorumInFull, quorum)
         assert (quorum["personality"], quorum["witness"]["path"]) == ("2012r2", str(tmp_path))
         assert quorum["witness"]["state"] == "Unknown"
 
@@ -290,11 +290,11 @@ async def test_what_cannot_be_is_one_sentence_and_changes_nothing(
 async def test_a_network_has_a_metric_of_its_own_until_it_is_handed_back() -> None:
     async with coordinator() as bench:
         await three(bench)
-        check_shape(list[answers.Network], await bench.get("/networks"))
+        check_shape(list[responses.Network], await bench.get("/networks"))
 
         status, network = await bench.call("PATCH", "/networks/management", json={"metric": 900})
         assert (status, network["metric"], network["auto_metric"]) == (200, 900, False)
-        check_shape(answers.Network, network)
+        check_shape(responses.Network, network)
 
         _, network = await bench.call("PATCH", "/networks/management", json={"auto_metric": True})
         assert network["auto_metric"] is True
@@ -303,7 +303,7 @@ async def test_a_network_has_a_metric_of_its_own_until_it_is_handed_back() -> No
 async def test_the_order_for_migrations_is_set_and_forgotten() -> None:
     async with coordinator() as bench:
         await three(bench)
-        check_shape(answers.MigrationNetworks, await bench.get("/migration-networks"))
+        check_shape(responses.MigrationNetworks, await bench.get("/migration-networks"))
 
         status, said = await bench.call(
             "PUT", "/migration-networks", json={"order": ["management"]}

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from coordinator.io.api.schemas import forecast_requests
+from coordinator.io.api.schemas import forecast
 from protocol.messages import FromAgent, SampleWrites
 from tests.coordinator.io.api.handlers.test_cluster import check_shape
 from tests.coordinator.io.scripted import Bench, ScriptedAgent, coordinator
@@ -35,7 +35,7 @@ async def test_an_estimate_has_the_shape_that_is_documented() -> None:
         )
 
         assert status == 200, said
-        check_shape(forecast_requests.Estimate, said)
+        check_shape(forecast.Estimate, said)
         (order,) = [one for one in node.heard if isinstance(one, SampleWrites)]
         assert (order.longest_s, order.travel.rate_bytes_per_s) == (2.0, 118_000_000)
         assert order.travel.marking.value == "round"
@@ -58,7 +58,7 @@ async def test_the_estimate_of_a_drain_has_the_shape_that_is_documented() -> Non
         status, said = await bench.call("POST", "/nodes/node1/estimate")
 
         assert status == 200, said
-        check_shape(forecast_requests.DrainEstimate, said)
+        check_shape(forecast.DrainEstimate, said)
         assert said["order"] == ["sql01"]
 
 

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from coordinator.io.api.schemas import responses as answers
+from coordinator.io.api.schemas import responses
 from tests.coordinator.io.api.handlers.test_cluster import check_shape
 from tests.coordinator.io.scripted import Bench, ScriptedAgent, coordinator
 
@@ -25,8 +25,8 @@ async def test_a_group_and_its_resources_are_shown_with_their_settings() -> None
         group = await bench.get("/groups/sql01")
         resources = await bench.get("/resources")
 
-        check_shape(answers.Group, group)
-        check_shape(list[answers.Resource], resources)
+        check_shape(responses.Group, group)
+        check_shape(list[responses.Resource], resources)
         assert resources == group["resources"]
         assert await bench.get(VM) == resources[1]
         assert group["settings"]["FailoverPeriod"] == 6
@@ -55,7 +55,7 @@ async def test_a_group_moves_stops_and_starts() -> None:
 
         status, moved = await bench.post("/groups/sql01/move", to="node2")
         assert (status, moved["node"], moved["how"]) == (202, "node2", "cold")
-        check_shape(answers.Moved, moved)
+        check_shape(responses.Moved, moved)
         await bench.until("/groups/sql01", state="Online", owner="node2")
 
         assert (await bench.post("/groups/sql01/stop"))[0] == 202

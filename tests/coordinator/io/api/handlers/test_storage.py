@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Any
 
-from coordinator.io.api.schemas import responses as answers
+from coordinator.io.api.schemas import responses
 from protocol.disks import (
     DiskContent,
     DiskId,
@@ -113,8 +113,8 @@ async def test_a_disk_is_added_moved_and_removed() -> None:
         await with_disk(bench)
 
         disk = await bench.get(f"/disks/{NAME}")
-        check_shape(answers.Disk, disk)
-        check_shape(list[answers.Disk], await bench.get("/disks"))
+        check_shape(responses.Disk, disk)
+        check_shape(list[responses.Disk], await bench.get("/disks"))
         assert len(disk["registered"]) == 2
         other = "node2" if disk["owner"] == "node1" else "node1"
         assert (await bench.post(f"/disks/{NAME}/owner", to=other))[0] == 202
@@ -129,12 +129,12 @@ async def test_a_volume_is_in_the_status_and_can_be_all_that_it_can_be() -> None
         await with_volume(bench)
 
         status = await bench.get("/status")
-        check_shape(answers.Status, status)
+        check_shape(responses.Status, status)
         owner = (await bench.get("/volumes/Volume1"))["owner"]
         assert status["volumes"] == [
             {"name": "Volume1", "state": "direct", "owner": owner, "path": "ClusterStorage/Volume1"}
         ]
-        check_shape(list[answers.Volume], await bench.get("/volumes"))
+        check_shape(list[responses.Volume], await bench.get("/volumes"))
         code, row = await bench.post("/volumes/Volume1/redirect", on=True)
         assert (code, row["state"]) == (200, "redirected")
         code, row = await bench.post("/volumes/Volume1/redirect", on=True)
@@ -168,7 +168,7 @@ async def test_a_vm_on_a_volume_has_its_files_there_and_keeps_it() -> None:
         wish = {"name": "sql01", "memory": "1MiB", "volume": "Volume1", "disks": ["8MiB"]}
         status, vm = await bench.post("/vms", **wish)
         assert status == 201, vm
-        check_shape(answers.Vm, vm)
+        check_shape(responses.Vm, vm)
         assert vm["disks"] == [
             {"volume": "Volume1", "path": "sql01/disk1.vhd", "size_bytes": 8 << 20}
         ]

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from coordinator.io.api.schemas import validation as models
+from coordinator.io.api.schemas import validation
 from coordinator.validation.report import page
 from protocol.messages import FromAgent, Measure
 from protocol.names import NodeName
@@ -33,11 +33,11 @@ async def test_a_validation_has_the_shape_that_is_documented() -> None:
     async with coordinator() as bench:
         row = await validated(bench, {"report": "before <we> start"})
 
-        check_shape(models.Validation, row)
+        check_shape(validation.Validation, row)
         _, listed = await bench.call("GET", "/validations")
-        check_shape(models.ValidationShort, listed[0])
+        check_shape(validation.ValidationShort, listed[0])
         _, report = await bench.call("GET", "/validations/1/report")
-        check_shape(models.Report, report)
+        check_shape(validation.Report, report)
         assert report["report"] == "before <we> start"
         assert "<title>before &lt;we&gt; start</title>" in report["html"]
         assert all(test["name"] in report["html"] for test in row["tests"])

@@ -12,8 +12,8 @@ from coordinator.config import CoordinatorConfig, Network
 from coordinator.core import CoordinatorCore
 from coordinator.io.api.server import application
 from coordinator.io.program import serve_http
+from coordinator.multicluster.io.cluster_host import Rooms
 from coordinator.multicluster.io.slot import LoneSeat
-from coordinator.multicluster.io.slots import Rooms
 from lab import polling
 from lab.simulation.store import InstantStore, MemoryStore
 from protocol.io.clock import boottime

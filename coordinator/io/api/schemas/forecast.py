@@ -4,8 +4,8 @@ from typing import Annotated
 
 from pydantic import Field
 
+from coordinator.io.api.schemas.base import Answered
 from coordinator.io.api.schemas.requests import Body, Bytes, Count, Name, PolicyName, Rate, Seconds
-from coordinator.io.api.schemas.response import Answered
 from coordinator.requests import WINDOW_S_MAX
 from protocol.migration_options import Compress, Marking
 

@@ -6,9 +6,7 @@ from typing import Protocol
 
 from coordinator.io.api.handlers.cluster import ClusterOperations
 from coordinator.io.api.route import Call, Reply, Route
-from coordinator.io.api.schemas import from_status
-from coordinator.io.api.schemas import requests as models
-from coordinator.io.api.schemas import responses as answers
+from coordinator.io.api.schemas import from_status, requests, responses
 from coordinator.io.api.schemas.responses import Cluster
 from coordinator.status.snapshot import Picture
 
@@ -57,10 +55,10 @@ def clusters_routes(do: ClustersOperations) -> tuple[Route, ...]:
             "/clusters",
             "addCluster",
             "Form a cluster beside those that there are",
-            answers.Status,
+            responses.Status,
             do.form,
             HTTPStatus.CREATED,
-            body=models.FormBody,
+            body=requests.FormBody,
             refusals=(HTTPStatus.CONFLICT,),
         ),
     )

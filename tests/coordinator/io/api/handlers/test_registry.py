@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import Any
 
 from coordinator.io.api.event_stream import Feed
-from coordinator.io.api.handlers.routes import Operations, routes
+from coordinator.io.api.handlers.registry import Operations, routes
 from lab.simulation.store import InstantStore
 from protocol.names import Timing
 

@@ -3,12 +3,12 @@
 from coordinator.io.api.core_client import ASK_S, Asker
 from coordinator.io.api.event_stream import Feed
 from coordinator.io.api.handlers.cluster import ClusterOperations, cluster_routes
-from coordinator.io.api.handlers.clusters import ClustersOperations, House, clusters_routes
 from coordinator.io.api.handlers.forecast import ForecastOperations, forecast_routes
 from coordinator.io.api.handlers.groups import GroupOperations, group_routes
 from coordinator.io.api.handlers.installations import InstallationOperations, installation_routes
 from coordinator.io.api.handlers.log import LogOperations, log_routes
 from coordinator.io.api.handlers.migrations import MigrationOperations, migration_routes
+from coordinator.io.api.handlers.multicluster import ClustersOperations, House, clusters_routes
 from coordinator.io.api.handlers.storage import StorageOperations, storage_routes
 from coordinator.io.api.handlers.transfers import TransferOperations, transfer_routes
 from coordinator.io.api.handlers.validation import ValidationOperations, validation_routes
