@@ -10,6 +10,18 @@ from coordinator.txn.state import Scene
 from protocol.messages import WitnessStatus
 from protocol.names import NodeName, VoteConfig, WitnessState
 
+WITNESS_STATES = {
+    WitnessState.UNKNOWN: "Unknown",
+    WitnessState.UNREACHABLE: "Unreachable",
+    WitnessState.FREE: "Free",
+    WitnessState.OTHER: "Other",
+    WitnessState.CONTENDING: "Contending",
+    WitnessState.HELD: "Held",
+    WitnessState.NEWER: "Newer",
+}
+"""The API's witness states. Clients depend on these strings."""
+
+
 Data = dict[str, Any]
 
 SAID_FIRST = (
@@ -89,12 +101,8 @@ def _voter(scene: Scene, node: NodeName, config: VoteConfig, heard: set[NodeName
         "weight": scene.book.nodes[node].weight,
         "state": scene.node_state(node).value,
         "counted": node in heard and votes > 0,
-        "witness": None if status is None else word_of(status.state),
+        "witness": None if status is None else WITNESS_STATES[status.state],
     }
-
-
-def word_of(state: WitnessState) -> str:
-    return state.name.capitalize()
 
 
 def _witness(scene: Scene, config: VoteConfig, heard: set[NodeName]) -> Data | None:
@@ -113,7 +121,7 @@ def _witness(scene: Scene, config: VoteConfig, heard: set[NodeName]) -> Data | N
         "kind": witness.kind.value,
         "path": witness.path,
         "votes": config.witness_votes,
-        "state": word_of(next((s for s in SAID_FIRST if s in found), WitnessState.UNKNOWN)),
+        "state": WITNESS_STATES[next((s for s in SAID_FIRST if s in found), WitnessState.UNKNOWN)],
         "holder": holder,
         "counted": holder is not None and config.witness_votes > 0,
     }

@@ -16,7 +16,7 @@ from coordinator.groups.groups import (
 )
 from coordinator.leadership.leading import Phase, waiting_for
 from coordinator.membership.views import acked_by
-from coordinator.migration import admission, queue
+from coordinator.migration import admission, machine, queue
 from coordinator.migration.orchestrator import Conducted
 from coordinator.migration.records import record_of
 from coordinator.networks.networks import migration_networks_data, networks_data
@@ -30,6 +30,17 @@ from coordinator.store.serialization import processor_data
 from coordinator.store.validation_row import CANCELED, RUNNING
 from coordinator.txn.state import Scene
 from protocol.names import AttemptId, GroupState, ResourceState, VmName
+
+MIGRATION_STATES: Mapping[type[machine.State], str] = {
+    machine.Reserving: "Reserving",
+    machine.Travelling: "Travelling",
+    machine.Deciding: "Deciding",
+    machine.Settled: "Settled",
+    machine.Reconciling: "Reconciling",
+    machine.Closed: "Closed",
+}
+"""The API's `state` of a migration in progress. Clients depend on these strings."""
+
 
 LOST = "The coordinator that led it stopped leading: validate again."
 
@@ -226,7 +237,7 @@ def _attempt(scene: Scene, row: AttemptRow, under_way: Conducted | None) -> Data
     record = record_of(under_way.seen.into(row))
     return {
         **record,
-        "state": type(under_way.state).__name__,
+        "state": MIGRATION_STATES[type(under_way.state)],
         "step": under_way.step.value,
         "round": max((r["round"] for r in record["rounds"]), default=None),
         "pages_sent": under_way.pages_sent,

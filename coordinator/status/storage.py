@@ -9,8 +9,19 @@ from coordinator.storage.volumes.settings import volumes_root
 from coordinator.store.disk_rows import DiskRow, DiskState
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import Scene
-from protocol.disks import DiskRole, DiskStatus, VolumeAccess, VolumeMode
+from protocol.disks import DiskContent, DiskRole, DiskStatus, VolumeAccess, VolumeMode
 from protocol.names import Decision, NodeName
+
+DISK_CONTENTS = {
+    DiskContent.UNKNOWN: "unknown",
+    DiskContent.BLANK: "blank",
+    DiskContent.OURS: "ours",
+    DiskContent.FOREIGN: "foreign",
+    DiskContent.DAMAGED: "damaged",
+    DiskContent.WITNESS: "witness",
+}
+"""The API's `content` of a disk. Clients depend on these strings."""
+
 
 Data = dict[str, Any]
 
@@ -73,7 +84,7 @@ def _available(scene: Scene, status: DiskStatus) -> Data:
 
 
 def _content(found: list[DiskStatus]) -> str:
-    return found[0].content.name.lower() if found else "unknown"
+    return DISK_CONTENTS[found[0].content] if found else "unknown"
 
 
 def _paths(scene: Scene, disk: Any) -> list[Data]:

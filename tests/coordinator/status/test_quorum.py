@@ -3,7 +3,7 @@ from typing import Any
 
 import pytest
 
-from coordinator.status.quorum import glance, outlook, quorum_data
+from coordinator.status.quorum import WITNESS_STATES, glance, outlook, quorum_data
 from coordinator.store.rows import VIEW, ViewRow
 from protocol.messages import WitnessStatus
 from protocol.names import NodeName, QuorumMode, VoteConfig, Witness, WitnessKind, WitnessState
@@ -129,3 +129,9 @@ def test_the_outlook_is_a_sentence(votes: tuple[int, ...], spare: int, says: str
     config = VoteConfig(1, tuple((NodeName(n), v) for n, v in zip("abc", votes, strict=True)))
 
     assert outlook(config, spare, carried=False).startswith(says)
+
+
+def test_every_witness_state_has_its_api_name():
+    names = ["Unknown", "Unreachable", "Free", "Other", "Contending", "Held", "Newer"]
+
+    assert [WITNESS_STATES[state] for state in WitnessState] == names

@@ -1,13 +1,14 @@
 import json
 from dataclasses import replace
-from typing import Any
+from typing import Any, get_args
 
 from coordinator.groups.placement import free_bytes
 from coordinator.leadership.leading import Phase
+from coordinator.migration import machine
 from coordinator.migration.attempts import Seen
 from coordinator.migration.machine import Travelling
 from coordinator.migration.orchestrator import Conducted
-from coordinator.status.snapshot import Picture, picture_of
+from coordinator.status.snapshot import MIGRATION_STATES, Picture, picture_of
 from protocol.messages import RoundRecord
 from protocol.names import AttemptId, Decision, NetworkName, NodeName, Outcome, Step, VmName
 from tests.coordinator.ground import MIB
@@ -209,3 +210,9 @@ def test_the_view_tells_who_has_acknowledged_it() -> None:
     assert view is not None
     assert (view["number"], view["held"], view["holds"]) == (2, 1, False)
     assert (view["members"], view["acknowledged"]) == (["a", "b", "c"], ["b"])
+
+
+def test_every_migration_state_has_its_api_name():
+    names = ["Reserving", "Travelling", "Deciding", "Settled", "Reconciling", "Closed"]
+
+    assert [MIGRATION_STATES[state] for state in get_args(machine.State)] == names
