@@ -246,7 +246,7 @@ class CoordinatorCore:
     def _let_go(self, reason: str) -> None:
         desk = self._desk
         for plan, begun in desk.pen.clear():
-            request = dispatch.asker_of(plan)
+            request = plan.request
             if begun:
                 sentence = "The coordinator stopped leading meanwhile: look before you ask again."
                 desk.answer(request, Unknown(sentence))

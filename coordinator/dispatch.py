@@ -84,7 +84,7 @@ from coordinator.storage.vm.moves import AbortMove, OpenMove
 from coordinator.storage.volumes.checks import AskCheck
 from coordinator.storage.volumes.plans import AddVolume, RemoveVolume, RenameVolume, SetRedirected
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Plan
+from coordinator.txn.writer import Plan, RequestPlan
 from coordinator.validation.running import validation_plan
 
 CANCELLED = "an operator cancelled it"
@@ -173,14 +173,8 @@ def _of_vm(request: RequestId, body: Request) -> Plan | None:
             return None
 
 
-def asker_of(plan: Plan) -> RequestId | None:
-    """Who waits for the plan's answer, if anybody does."""
-    request: RequestId | None = getattr(plan, "request", None)
-    return request
-
-
 @dataclass(frozen=True, slots=True)
-class NotYet:
+class NotYet(RequestPlan):
     request: RequestId
 
     def draft(self, scene: Scene) -> Declined:

@@ -1,6 +1,5 @@
 """What follows once a plan is in the store, or will never be: who is told, and what comes next."""
 
-from coordinator import dispatch
 from coordinator.actions import PublishProgress
 from coordinator.connectivity.agents import Agent
 from coordinator.events import RequestId
@@ -53,11 +52,11 @@ class Aftermath:
         """Who asked for a membership that is written but does not hold yet."""
 
     def written(self, plan: Plan, draft: Draft) -> None:
-        request = dispatch.asker_of(plan)
+        request = plan.request
         if draft.answer is not None and not isinstance(plan, Open):
             self._desk.answer(request, draft.answer)
-        elif hasattr(plan, "answer"):
-            self._answer_with(request, plan.answer(self._desk.scene), plan)
+        elif (response := plan.answer(self._desk.scene)) is not None:
+            self._answer_with(request, response, plan)
         match plan:
             case Form() | Join():
                 self._membership_asked(plan)
@@ -127,7 +126,7 @@ class Aftermath:
     def _answer_with(self, request: RequestId | None, body: dict[str, object], plan: Plan) -> None:
         row = self._desk.scene.book.view
         pending = row is not None and not row.holds
-        if request is not None and pending and getattr(plan, "answered_when_held", False):
+        if request is not None and pending and plan.answered_when_held:
             self._until_held.append((request, body))
         else:
             self._desk.answer(request, Accepted(dict(body)))
@@ -146,7 +145,7 @@ class Aftermath:
     def dropped(self, plan: Plan, why: Declined | None) -> None:
         """Nothing was written: a refusal is told to who asked; what decides an attempt goes on."""
         if why is not None:
-            self._desk.answer(dispatch.asker_of(plan), why)
+            self._desk.answer(plan.request, why)
         match plan:
             case Commit(attempt) if why is not None:
                 self._conductor.refused(attempt, why.sentence)

@@ -13,7 +13,7 @@ from coordinator.storage.volumes.settings import checked_property, csv_enabled, 
 from coordinator.store.cache import Book
 from coordinator.store.rows import CLUSTER, ClusterRow
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, RequestPlan
 from protocol.disks import SHARED_VOLUMES_ROOT, VOLUME_CHARS_MAX
 from protocol.migration_options import DELTA_BYTES_MAX, STREAMS_MAX, ZSTD_LEVELS, Compress
 from protocol.names import Personality, Timing
@@ -208,7 +208,7 @@ def _has(book: Book, entry: Property) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
-class Configure:
+class Configure(RequestPlan):
     """(Get-Cluster).X = value, of one or several properties: all of them are set or none."""
 
     request: RequestId

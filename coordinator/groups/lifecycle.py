@@ -25,7 +25,7 @@ from coordinator.store.group_rows import GroupRow, group_key
 from coordinator.store.rows import VIEW, VmRow, node_key, vm_key
 from coordinator.store.tombstones import DeletedRow, deleted_key
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, RequestPlan
 from protocol.names import Epoch, VmName
 
 
@@ -45,7 +45,7 @@ def _group_keys(scene: Scene, vm: VmName) -> tuple[str, ...]:
 
 
 @dataclass(frozen=True, slots=True)
-class Create:
+class Create(RequestPlan):
     """A VM with its group and two resources, started at once if asked for."""
 
     request: RequestId
@@ -125,7 +125,7 @@ class Create:
 
 
 @dataclass(frozen=True, slots=True)
-class Remove:
+class Remove(RequestPlan):
     """Delete a VM that is off, with its group. Its files go afterwards, wherever it has some."""
 
     request: RequestId
@@ -153,7 +153,7 @@ class Remove:
 
 
 @dataclass(frozen=True, slots=True)
-class TurnOn:
+class TurnOn(RequestPlan):
     """The VM shall run: on the node that has it if that can be, else where placement says."""
 
     request: RequestId
@@ -198,7 +198,7 @@ class TurnOn:
 
 
 @dataclass(frozen=True, slots=True)
-class TurnOff:
+class TurnOff(RequestPlan):
     """The VM shall not run; its owner is told until it says that it has stopped."""
 
     request: RequestId
@@ -220,7 +220,7 @@ class TurnOff:
 
 
 @dataclass(frozen=True, slots=True)
-class LimitProcessor:
+class LimitProcessor(RequestPlan):
     """What its guest will be given of a processor when it starts next."""
 
     request: RequestId

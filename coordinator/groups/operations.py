@@ -25,7 +25,7 @@ from coordinator.store.group_rows import (
 )
 from coordinator.store.rows import VIEW, VmRow, vm_key
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, RequestPlan
 from protocol.names import NodeName, VmName
 from protocol.suggestions import unknown
 
@@ -73,7 +73,7 @@ def _words(settings: Mapping[str, Value]) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class ConfigureGroup:
+class ConfigureGroup(RequestPlan):
     """(Get-ClusterGroup X).Setting = value, all of them or none."""
 
     request: RequestId
@@ -107,7 +107,7 @@ class ConfigureGroup:
 
 
 @dataclass(frozen=True, slots=True)
-class ConfigureResource:
+class ConfigureResource(RequestPlan):
     """(Get-ClusterResource X).Setting = value, all of them or none."""
 
     request: RequestId
@@ -155,7 +155,7 @@ def with_part(row: GroupRow, part: str, resource: ResourceRow) -> GroupRow:
 
 
 @dataclass(frozen=True, slots=True)
-class Relocate:
+class Relocate(RequestPlan):
     """Move-ClusterGroup: offline here, online there. What runs is saved and goes on, which is quick
     migration; or stops and starts cold, as its OfflineAction says.
     """
@@ -228,7 +228,7 @@ class Relocate:
 
 
 @dataclass(frozen=True, slots=True)
-class FailOnPurpose:
+class FailOnPurpose(RequestPlan):
     """Test-ClusterResourceFailure: the owner is told to end the VM, and the policy applies."""
 
     request: RequestId

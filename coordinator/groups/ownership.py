@@ -17,7 +17,7 @@ from coordinator.storage.vm import moves, requirements
 from coordinator.store.group_rows import GroupRow, group_key
 from coordinator.store.rows import VIEW, AttemptRow, VmRow, attempt_key, vm_key
 from coordinator.txn.state import LEAP_MAX, Scene
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, InternalPlan
 from protocol.names import (
     Decision,
     Epoch,
@@ -155,7 +155,7 @@ def awaited(scene: Scene, vm: VmRow) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Give:
+class Give(InternalPlan):
     """Start a VM that is wanted and nowhere live, or write why it has no place."""
 
     vm: VmName
@@ -187,7 +187,7 @@ class Give:
 
 
 @dataclass(frozen=True, slots=True)
-class FailOver:
+class FailOver(InternalPlan):
     """The owner's life is in no held view any more: end its attempt and start it elsewhere."""
 
     vm: VmName
@@ -249,7 +249,7 @@ def aborted(attempt: AttemptRow, outcome: Outcome, reason: str) -> AttemptRow:
 
 
 @dataclass(frozen=True, slots=True)
-class RaiseEpoch:
+class RaiseEpoch(InternalPlan):
     """An agent has told of an epoch that the store has lost (a restored backup): go above."""
 
     vm: VmName

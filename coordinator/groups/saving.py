@@ -17,7 +17,7 @@ from coordinator.store.group_properties import OfflineAction
 from coordinator.store.group_rows import GroupRow
 from coordinator.store.rows import VIEW, VmRow, vm_key
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, InternalPlan, RequestPlan
 from protocol.names import Epoch, Incarnation, VmName
 
 
@@ -32,7 +32,7 @@ def goes_by_file(vm: VmRow, group: GroupRow) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
-class Save:
+class Save(RequestPlan):
     """The VM shall stand in a file; its owner is told until it says how that went."""
 
     request: RequestId
@@ -66,7 +66,7 @@ def _check_runs(scene: Scene, vm: VmRow) -> Declined | None:
 
 
 @dataclass(frozen=True, slots=True)
-class TakeOffline:
+class TakeOffline(RequestPlan):
     """Stop-ClusterGroup: the VM is saved or turned off, as the OfflineAction of its group says."""
 
     request: RequestId
@@ -84,7 +84,7 @@ class TakeOffline:
 
 
 @dataclass(frozen=True, slots=True)
-class NotSaved:
+class NotSaved(InternalPlan):
     """The owner's life could not save it, and the guest runs on: so does its group.
 
     One that has to leave its node is turned off instead.
@@ -108,7 +108,7 @@ class NotSaved:
 
 
 @dataclass(frozen=True, slots=True)
-class GoOn:
+class GoOn(InternalPlan):
     """The memory is back on the owner's life. With this the file is used, and the guest may run."""
 
     vm: VmName
@@ -131,7 +131,7 @@ def _is_at(vm: VmRow, incarnation: Incarnation, epoch: Epoch) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
-class Discard:
+class Discard(RequestPlan):
     """The saved memory is given up: the VM starts anew the next time."""
 
     request: RequestId

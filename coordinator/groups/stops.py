@@ -18,7 +18,7 @@ from coordinator.storage.vm import requirements
 from coordinator.store.group_rows import CONFIGURATION, MACHINE, GroupRow
 from coordinator.store.rows import VIEW, VmRow, vm_key
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, InternalPlan
 from protocol.names import Epoch, Incarnation, NodeName, SavedState, VmName
 
 KINDS = {
@@ -28,7 +28,7 @@ KINDS = {
 
 
 @dataclass(frozen=True, slots=True)
-class TakeStopped:
+class TakeStopped(InternalPlan):
     """The owner's life has said that, under this epoch, the VM never runs there again.
 
     A `reason` makes it a failure, of the resource `part`. `saved`: its memory is in a file.
@@ -107,7 +107,7 @@ def _may_restart(scene: Scene, vm: VmRow) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
-class Retry:
+class Retry(InternalPlan):
     """RetryPeriodOnFailure is over: the group is tried again, wherever it can be."""
 
     vm: VmName
@@ -126,7 +126,7 @@ class Retry:
 
 
 @dataclass(frozen=True, slots=True)
-class Deadlocked:
+class Deadlocked(InternalPlan):
     """DeadlockTimeout: the owner does not answer, and until it does nobody else may start the VM.
 
     Only its own word, or a view that holds without that life, takes the VM from it.

@@ -18,7 +18,7 @@ from coordinator.store.rows import VmRow, vm_key
 from coordinator.store.tombstones import DeletedRow, deleted_key
 from coordinator.store.transfer_rows import Transfer
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, RequestPlan
 from protocol.names import Epoch, NodeName, Outcome, SavedState, VmName
 from protocol.processors import PROCESSORS
 
@@ -47,7 +47,7 @@ def _answer(scene: Scene, vm: VmName) -> dict[str, Any]:
 
 
 @dataclass(frozen=True, slots=True)
-class Export:
+class Export(RequestPlan):
     """Everything of a VM that is off goes into a new folder."""
 
     request: RequestId
@@ -76,7 +76,7 @@ class Export:
 
 
 @dataclass(frozen=True, slots=True)
-class Import:
+class Import(RequestPlan):
     """A new VM whose files come from `folder`; `saved`: the epoch under which it was saved."""
 
     request: RequestId
@@ -115,7 +115,7 @@ class Import:
 
 
 @dataclass(frozen=True, slots=True)
-class EndTransfer:
+class EndTransfer(RequestPlan):
     """It is over. Of an import that failed nothing is left: its VM goes, too. Without a number the
     one that is open.
     """

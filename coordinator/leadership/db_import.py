@@ -15,7 +15,7 @@ from coordinator.store.import_row import IMPORT, ImportRow
 from coordinator.store.interface import pack
 from coordinator.store.rows import CLUSTER, COUNTER, VIEW
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, InternalPlan
 from protocol.names import AttemptId
 
 ROWS_MAX = 100
@@ -29,7 +29,7 @@ Write = tuple[str, dict[str, Any] | None]
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Import:
+class Import(InternalPlan):
     """One transaction of an import. Only what finds the store as the one before left it goes on."""
 
     snapshot: Snapshot

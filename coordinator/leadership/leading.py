@@ -30,14 +30,14 @@ from coordinator.store.cache import PREFIXES, Book
 from coordinator.store.interface import Applied, Result, Row, StaleTerm, Txn
 from coordinator.txn.context import Desk
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, InternalPlan
 from protocol.names import NodeName, Term
 
 RETRY_S = 0.2
 
 
 @dataclass(frozen=True, slots=True)
-class CheckTerm:
+class CheckTerm(InternalPlan):
     """Writes nothing: a leader that has nothing to write would never hear that another leads."""
 
     def draft(self, scene: Scene) -> Draft:

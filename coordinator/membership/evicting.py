@@ -14,12 +14,12 @@ from coordinator.store.rows import VIEW, Dropped, ViewRow, VmRow, node_key, vm_k
 from coordinator.store.tombstones import EvictedRow, evicted_key
 from coordinator.txn.state import Scene
 from coordinator.txn.view_history import left_by, next_number
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, RequestPlan
 from protocol.names import NodeName, NodeState, View
 
 
 @dataclass(frozen=True, slots=True)
-class Evict:
+class Evict(RequestPlan):
     """The node's row and vote go, and a view without it comes, all in one transaction."""
 
     request: RequestId

@@ -22,12 +22,12 @@ from coordinator.store.rows import CLUSTER, VIEW, ClusterRow, NodeRow, ViewRow, 
 from coordinator.store.tombstones import evicted_key
 from coordinator.txn.state import Scene
 from coordinator.txn.view_history import next_number
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, RequestPlan
 from protocol.names import NodeName, Personality, QuorumMode, View, Witness
 
 
 @dataclass(frozen=True, slots=True)
-class Form:
+class Form(RequestPlan):
     """New-Cluster: the cluster, its nodes and its first view, or nothing of it."""
 
     request: RequestId
@@ -114,7 +114,7 @@ def _mode_of(body: FormCluster) -> tuple[QuorumMode, Witness | None]:
 
 
 @dataclass(frozen=True, slots=True)
-class Join:
+class Join(RequestPlan):
     """Add-ClusterNode: the node's row, and a view with it and its vote."""
 
     request: RequestId

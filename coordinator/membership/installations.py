@@ -8,7 +8,7 @@ from coordinator.events import RequestId
 from coordinator.requests import Accepted, Declined, SetInstallation, Unknown
 from coordinator.txn.context import Desk, Tell
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, RequestPlan
 from protocol.installation import Installation
 from protocol.messages import ChangeInstallation, InstallationChanged
 from protocol.names import ClusterId, Incarnation, NodeName
@@ -54,7 +54,7 @@ def why_unchanged(scene: Scene, body: SetInstallation) -> Declined | None:
 
 
 @dataclass(frozen=True, slots=True)
-class Install:
+class Install(RequestPlan):
     """Writes nothing: the node itself keeps how it is set up. That the store takes it shows that
     this coordinator leads still.
     """

@@ -8,12 +8,12 @@ from coordinator.events import RequestId
 from coordinator.requests import Declined
 from coordinator.store.rows import node_key
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, InternalPlan, RequestPlan
 from protocol.names import NodeName, NodeState, VmName
 
 
 @dataclass(frozen=True, slots=True)
-class Pause:
+class Pause(RequestPlan):
     """Suspend-ClusterNode: no new groups; with `drain` its VMs move away, too."""
 
     request: RequestId
@@ -37,7 +37,7 @@ class Pause:
 
 
 @dataclass(frozen=True, slots=True)
-class Resume:
+class Resume(RequestPlan):
     """Resume-ClusterNode: the node accepts groups again; a drain of it ends."""
 
     request: RequestId
@@ -56,7 +56,7 @@ class Resume:
 
 
 @dataclass(frozen=True, slots=True)
-class EndDrain:
+class EndDrain(InternalPlan):
     """No VM is left that the drain could move; the node stays paused."""
 
     node: NodeName

@@ -16,11 +16,11 @@ from coordinator.store.network_rows import MIGRATION_NETWORKS, network_key
 from coordinator.store.rows import CLUSTER, VIEW, node_key
 from coordinator.store.tombstones import GoneClusterRow, evicted_key, gone_cluster_key
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, RequestPlan
 
 
 @dataclass(frozen=True, slots=True)
-class RemoveAll:
+class RemoveAll(RequestPlan):
     """The rows of the cluster, its view, its nodes and its settings. What was told of it stays, and
     who was evicted lately may join the next cluster at once.
     """

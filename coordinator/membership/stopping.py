@@ -15,7 +15,7 @@ from coordinator.requests import Declined
 from coordinator.storage.disks import queries
 from coordinator.store.rows import node_key
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, RequestPlan
 from protocol.names import Member, NodeName
 
 OPERATOR_STOPPED = "an operator has stopped it"
@@ -46,7 +46,7 @@ def has_groups(scene: Scene, member: Member) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
-class Stop:
+class Stop(RequestPlan):
     """Write that the node is stopped. What follows is done by tending and by the next view."""
 
     request: RequestId
@@ -82,7 +82,7 @@ def check_votes(scene: Scene, node: NodeName) -> Declined | None:
 
 
 @dataclass(frozen=True, slots=True)
-class Start:
+class Start(RequestPlan):
     """Take the stop back: the node joins as soon as it is connected."""
 
     request: RequestId

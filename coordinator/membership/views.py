@@ -14,7 +14,7 @@ from coordinator.quorum.assignment import next_index
 from coordinator.store.rows import VIEW, Dropped, ViewRow
 from coordinator.txn.state import Scene
 from coordinator.txn.view_history import left_by, next_number
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, InternalPlan
 from protocol.names import Member, NodeName, View, ViewNumber, VoteConfig
 
 LINKS_BROKEN = "its links to members that stay are broken"
@@ -205,7 +205,7 @@ def comes_to_hold(scene: Scene) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
-class ProposeNext:
+class ProposeNext(InternalPlan):
     """Write the view that `wanted` asks for; it is proposed once it is written."""
 
     def draft(self, scene: Scene) -> Draft | None:
@@ -230,7 +230,7 @@ class ProposeNext:
 
 
 @dataclass(frozen=True, slots=True)
-class ProposeAgain:
+class ProposeAgain(InternalPlan):
     """Write the same members under numbers above those that the store has never heard of."""
 
     def draft(self, scene: Scene) -> Draft | None:
@@ -257,7 +257,7 @@ def _gone_note(scene: Scene, out: Dropped, number: ViewNumber) -> entries.Note:
 
 
 @dataclass(frozen=True, slots=True)
-class MarkHeld:
+class MarkHeld(InternalPlan):
     """Write that view `number` holds; from then on it decides who may own VMs."""
 
     number: ViewNumber

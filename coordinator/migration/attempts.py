@@ -15,7 +15,7 @@ from coordinator.store.prediction_row import Prediction
 from coordinator.store.queue_rows import QueuedRow, queued_key
 from coordinator.store.rows import VIEW, AttemptRow, VmRow, attempt_key, vm_key
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, InternalPlan, RequestPlan
 from protocol.messages import Part, RoundRecord
 from protocol.migration_options import Travel
 from protocol.names import (
@@ -66,7 +66,7 @@ def begun(scene: Scene, row: AttemptRow, vm: VmRow, node: NodeName) -> Draft:
 
 
 @dataclass(frozen=True, slots=True)
-class Open:
+class Open(RequestPlan):
     """S1 and S2: the checks, and the attempt's row; a refusal leaves a record, too.
 
     `request` is None when a drain asks; then a refusal is no attempt at all. With a `priority` it
@@ -183,7 +183,7 @@ class Seen:
 
 
 @dataclass(frozen=True, slots=True)
-class Commit:
+class Commit(InternalPlan):
     """S11: open -> committed, and the VM from (source, e) to (target, e+1), or neither.
 
     Nothing else: a paused guest waits for it. What was seen is in the record once it is closed.
@@ -223,7 +223,7 @@ class Commit:
 
 
 @dataclass(frozen=True, slots=True)
-class Abort:
+class Abort(RequestPlan):
     """open -> aborted, and the VM stays with the source under the next epoch."""
 
     attempt: AttemptId
@@ -276,7 +276,7 @@ class Abort:
 
 
 @dataclass(frozen=True, slots=True)
-class Keep:
+class Keep(InternalPlan):
     """What was seen of one that goes on after its commit, so that a new leader has it, too."""
 
     attempt: AttemptId
@@ -290,7 +290,7 @@ class Keep:
 
 
 @dataclass(frozen=True, slots=True)
-class Close:
+class Close(InternalPlan):
     """Both ends have cleaned up or are gone: the record is complete, the nodes are free again."""
 
     attempt: AttemptId

@@ -26,7 +26,7 @@ from coordinator.store.prediction_row import Prediction
 from coordinator.store.rows import AttemptRow, VmRow, attempt_key
 from coordinator.txn.context import Desk
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, InternalPlan, RequestPlan
 from protocol.messages import SampleWrites, WayAhead, Window, WritesForecast
 from protocol.migration_options import Travel
 from protocol.names import AttemptId, NodeName, VmName
@@ -42,7 +42,7 @@ WINDOW_S_LEAST, WINDOW_S_MOST = 1.0, 5.0
 
 
 @dataclass(frozen=True, slots=True)
-class Estimate:
+class Estimate(RequestPlan):
     """The checks; nothing is written but that this coordinator still leads."""
 
     request: RequestId
@@ -61,7 +61,7 @@ class Estimate:
 
 
 @dataclass(frozen=True, slots=True)
-class Foretell:
+class Foretell(InternalPlan):
     """A prediction that came when its attempt was over already."""
 
     attempt: AttemptId

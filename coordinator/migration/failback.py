@@ -14,7 +14,7 @@ from coordinator.store.group_rows import GroupRow
 from coordinator.store.rows import VmRow, vm_key
 from coordinator.txn.context import Desk
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, InternalPlan
 from protocol.names import NodeName, Verify, VmName
 
 AGAIN_S = 300.0
@@ -59,7 +59,7 @@ def called_back_to(scene: Scene, vm: VmRow, group: GroupRow, hour: int) -> NodeN
 
 
 @dataclass(frozen=True, slots=True)
-class BringBack:
+class BringBack(InternalPlan):
     """A group that does not run only changes hands."""
 
     vm: VmName

@@ -10,12 +10,12 @@ from coordinator.preconditions import check_rate
 from coordinator.requests import Declined
 from coordinator.store.rows import node_key
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, RequestPlan
 from protocol.names import NodeName
 
 
 @dataclass(frozen=True, slots=True)
-class SetLimit:
+class SetLimit(RequestPlan):
     """It counts for migrations that begin after it."""
 
     request: RequestId

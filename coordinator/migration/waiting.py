@@ -11,12 +11,12 @@ from coordinator.store.queue_rows import queued_key
 from coordinator.store.rows import attempt_key
 from coordinator.txn.context import Desk
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, InternalPlan
 from protocol.names import AttemptId, NodeName
 
 
 @dataclass(frozen=True, slots=True)
-class Begin:
+class Begin(InternalPlan):
     """S2 of one that has waited: its attempt, or the record of why there will be none."""
 
     attempt: AttemptId

@@ -30,7 +30,7 @@ from coordinator.store.network_rows import (
 from coordinator.store.rows import CLUSTER, VIEW
 from coordinator.txn.state import Scene
 from coordinator.txn.view_history import next_number
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, InternalPlan, RequestPlan
 from protocol.names import Member, NetworkName, NodeName, View
 from protocol.suggestions import unknown
 
@@ -38,7 +38,7 @@ NO_CLUSTER = Declined(409, "no-cluster", "There is no cluster yet: form one firs
 
 
 @dataclass(frozen=True, slots=True)
-class ChangeNetwork:
+class ChangeNetwork(RequestPlan):
     """Role, metric and AutoMetric of one network."""
 
     request: RequestId
@@ -67,7 +67,7 @@ class ChangeNetwork:
 
 
 @dataclass(frozen=True, slots=True)
-class OrderMigration:
+class OrderMigration(RequestPlan):
     """MigrationNetworkOrder and MigrationExcludeNetworks: one setting, for new migrations of all
     VMs.
     """
@@ -106,7 +106,7 @@ class OrderMigration:
 
 
 @dataclass(frozen=True, slots=True)
-class Readdress:
+class Readdress(InternalPlan):
     """A view of the same lives that names their addresses anew, after a role went to or from 0."""
 
     def draft(self, scene: Scene) -> Draft | None:

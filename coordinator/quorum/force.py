@@ -26,7 +26,7 @@ from coordinator.requests import Declined, ForceQuorum
 from coordinator.store.rows import CLUSTER, VIEW, Dropped, ViewRow
 from coordinator.txn.state import Scene
 from coordinator.txn.view_history import left_by, next_number
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, InternalPlan, RequestPlan
 from protocol.names import View, VoteConfig
 
 REASON = "the quorum was forced without it"
@@ -56,7 +56,7 @@ def why_not_forced(scene: Scene, body: ForceQuorum) -> Declined | None:
 
 
 @dataclass(frozen=True, slots=True)
-class NotForced:
+class NotForced(RequestPlan):
     """A quorum leads, so there is nothing to force."""
 
     request: RequestId
@@ -72,7 +72,7 @@ class NotForced:
 
 
 @dataclass(frozen=True, slots=True)
-class Force:
+class Force(RequestPlan):
     """The forced view. Written before anything else under the term of who leads by it."""
 
     request: RequestId
@@ -118,7 +118,7 @@ class Force:
 
 
 @dataclass(frozen=True, slots=True)
-class Unforce:
+class Unforce(InternalPlan):
     """Back to the configured votes: enough nodes are members again."""
 
     def draft(self, scene: Scene) -> Draft | None:

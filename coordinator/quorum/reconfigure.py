@@ -17,7 +17,7 @@ from coordinator.storage.disks import quorum_disk
 from coordinator.store.rows import CLUSTER, VIEW, ViewRow, node_key
 from coordinator.txn.state import Scene
 from coordinator.txn.view_history import next_number
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, InternalPlan, RequestPlan
 from protocol.names import NodeName, QuorumMode, View, VoteConfig
 
 NO_CLUSTER = Declined(409, "no-cluster", "There is no cluster whose votes could be changed.")
@@ -32,7 +32,7 @@ def changed_view(scene: Scene, config: VoteConfig) -> dict[str, Any]:
 
 
 @dataclass(frozen=True, slots=True)
-class ChangeQuorum:
+class ChangeQuorum(RequestPlan):
     """Set-ClusterQuorum: another mode or witness."""
 
     request: RequestId
@@ -69,7 +69,7 @@ class ChangeQuorum:
 
 
 @dataclass(frozen=True, slots=True)
-class Weigh:
+class Weigh(RequestPlan):
     """NodeWeight: a node's vote is taken away, or given back. It owns what it owned."""
 
     request: RequestId
@@ -109,7 +109,7 @@ class Weigh:
 
 
 @dataclass(frozen=True, slots=True)
-class Reweigh:
+class Reweigh(InternalPlan):
     """Dynamic quorum: deal the votes anew among those who are up now."""
 
     def draft(self, scene: Scene) -> Draft | None:

@@ -8,7 +8,7 @@ from coordinator.eventlog.entries import Note
 from coordinator.events import LinkId, RequestId, WorkId
 from coordinator.requests import Response
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, Pen
+from coordinator.txn.writer import Draft, InternalPlan, Pen
 from protocol.messages import ToAgent
 from protocol.names import ClusterId
 
@@ -52,7 +52,7 @@ class Desk:
 
 
 @dataclass(frozen=True, slots=True)
-class Tell:
+class Tell(InternalPlan):
     """Lines for the event log that come with no decision."""
 
     notes: tuple[Note, ...]

@@ -8,11 +8,11 @@ transaction's stamp, and it was applied before. Nothing is ever decided by readi
 
 from collections import deque
 from dataclasses import dataclass, field
-from typing import Any, Protocol
+from typing import Any, Final, Protocol, final
 
 from coordinator.actions import Transact
 from coordinator.eventlog.entries import Note
-from coordinator.events import WorkId
+from coordinator.events import RequestId, WorkId
 from coordinator.requests import Declined
 from coordinator.store.interface import (
     Applied,
@@ -51,12 +51,46 @@ class Draft:
 class Plan(Protocol):
     """Frozen and hashable: a plan that is waiting already is not taken twice.
 
-    One that an operator waits for has a `request`, and may say with `answer(scene)` what is told
-    once it is written; with `answered_when_held` set, once the newest view holds.
+    Derive from `RequestPlan` or `InternalPlan` to get defaults for all members but `draft`.
     """
+
+    @property
+    def request(self) -> RequestId | None:
+        """The API request that waits for the outcome, if any."""
+
+    @property
+    def answered_when_held(self) -> bool:
+        """Whether `answer` is delayed until the newest view holds."""
 
     def draft(self, scene: Scene) -> Draft | Declined | None:
         """What to write; a refusal; or None when there is nothing to do any more."""
+
+    def answer(self, scene: Scene) -> dict[str, Any] | None:
+        """Return the response body after the commit, or None to leave it to `on_commit`."""
+
+
+class RequestPlan:
+    """Defaults for a plan that an API request can wait for. Subclasses declare `request`."""
+
+    __slots__ = ()
+
+    answered_when_held = False
+
+    def answer(self, scene: Scene) -> dict[str, Any] | None:
+        return None
+
+
+class InternalPlan:
+    """Defaults for a plan that the coordinator starts itself, so that no request waits for it."""
+
+    __slots__ = ()
+
+    request: Final = None
+    answered_when_held: Final = False
+
+    @final
+    def answer(self, scene: Scene) -> None:
+        return None
 
 
 @dataclass(frozen=True, slots=True)

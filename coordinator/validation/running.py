@@ -14,7 +14,7 @@ from coordinator.store import validation_row
 from coordinator.store.validation_row import validation_key
 from coordinator.txn.context import Desk
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, Plan
+from coordinator.txn.writer import Draft, InternalPlan, Plan, RequestPlan
 from coordinator.validation import gathering, results
 from coordinator.validation.catalogue import TESTS, Stage, UnknownTest, ValidationTest, chosen
 from coordinator.validation.course import Answers, Course, Step, course, leaving
@@ -30,7 +30,7 @@ KEPT = 20
 
 
 @dataclass(frozen=True, slots=True)
-class Begin:
+class Begin(RequestPlan):
     """Its row is written before anybody is asked anything."""
 
     request: RequestId
@@ -60,7 +60,7 @@ class Begin:
 
 
 @dataclass(frozen=True, slots=True)
-class Cancel:
+class Cancel(RequestPlan):
     request: RequestId
     validation: int
 
@@ -73,7 +73,7 @@ class Cancel:
 
 
 @dataclass(frozen=True, slots=True)
-class Keep:
+class Keep(InternalPlan):
     """The end of a validation, with all that it has found."""
 
     validation: int

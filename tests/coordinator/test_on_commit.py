@@ -5,7 +5,7 @@ import typing
 import pytest
 
 from coordinator import requests
-from coordinator.dispatch import asker_of, plan_for
+from coordinator.dispatch import plan_for
 from coordinator.events import RequestId
 from coordinator.groups.ownership import Give
 from coordinator.requests import (
@@ -130,9 +130,9 @@ def test_every_request_there_is_becomes_a_plan_that_answers_its_asker() -> None:
     assert {type(body) for body in REQUESTS} == set(typing.get_args(requests.Request))
     for number, body in enumerate(REQUESTS, start=1):
         plan = plan_for(RequestId(number), body)
-        assert asker_of(plan) == number
+        assert plan.request == number
         assert plan == plan_for(RequestId(number), body), "a plan is a value"
-    assert asker_of(Give(SQL)) is None
+    assert Give(SQL).request is None
 
 
 def test_what_was_done_is_answered_with_what_it_was_done_to() -> None:

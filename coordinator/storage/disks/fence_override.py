@@ -14,12 +14,12 @@ from coordinator.storage.disks import fencing, queries
 from coordinator.store.disk_rows import DiskRow, disk_key
 from coordinator.store.rows import VIEW
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, RequestPlan
 from protocol.names import Incarnation
 
 
 @dataclass(frozen=True, slots=True)
-class Exempt:
+class Exempt(RequestPlan):
     """Take those off the registrants that no view has any more, unfenced. Who lives is fenced."""
 
     request: RequestId

@@ -8,7 +8,7 @@ from coordinator.storage.disks import queries
 from coordinator.store.disk_rows import DiskRow, Registrant, disk_key
 from coordinator.store.rows import VIEW
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, InternalPlan
 from protocol.disks import GENERATION_LAST, DiskId, FencedLife
 from protocol.names import Incarnation
 
@@ -80,7 +80,7 @@ def fencer(
 
 
 @dataclass(frozen=True, slots=True)
-class Admit:
+class Admit(InternalPlan):
     """A member has registered: write it before it is granted the disk.
 
     The write is guarded by the term and by the view, so that nobody who was put out, and no leader
@@ -114,7 +114,7 @@ class Admit:
 
 
 @dataclass(frozen=True, slots=True)
-class TakeFenced:
+class TakeFenced(InternalPlan):
     """A member has seen that no key of `lives` is left: they are registrants no more."""
 
     disk: DiskId
@@ -146,7 +146,7 @@ class TakeFenced:
 
 
 @dataclass(frozen=True, slots=True)
-class Banish:
+class Banish(InternalPlan):
     """A member says that its key was refused: its keys have to go, whoever took the one."""
 
     disk: DiskId

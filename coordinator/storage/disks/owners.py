@@ -19,7 +19,7 @@ from coordinator.store.disk_rows import (
 )
 from coordinator.store.rows import VIEW
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, InternalPlan
 from protocol.disks import GENERATION_LAST, DiskId
 from protocol.names import Epoch, Incarnation, NodeName
 
@@ -49,7 +49,7 @@ def given(scene: Scene, row: DiskRow, avoid: frozenset[NodeName]) -> DiskRow | N
 
 
 @dataclass(frozen=True, slots=True)
-class Own:
+class Own(InternalPlan):
     """Give a disk that nobody owns to the best node that is not in `avoid`."""
 
     disk: DiskId
@@ -67,7 +67,7 @@ class Own:
 
 
 @dataclass(frozen=True, slots=True)
-class TakeOwned:
+class TakeOwned(InternalPlan):
     """The owner says that it serves the disk, or with a reason that it cannot."""
 
     disk: DiskId
@@ -94,7 +94,7 @@ class TakeOwned:
 
 
 @dataclass(frozen=True, slots=True)
-class TakeFormatted:
+class TakeFormatted(InternalPlan):
     """The empty volume is there, and is to be mounted next. With a reason it is not, and the disk
     is in Available Storage again.
     """
@@ -123,7 +123,7 @@ class TakeFormatted:
 
 
 @dataclass(frozen=True, slots=True)
-class TakeReleased:
+class TakeReleased(InternalPlan):
     """The owner has let go. Unless it did so cleanly its keys have to go before the next one."""
 
     disk: DiskId
@@ -154,7 +154,7 @@ class TakeReleased:
 
 
 @dataclass(frozen=True, slots=True)
-class LoseOwner:
+class LoseOwner(InternalPlan):
     """The owner's life is in no held view any more. Who comes next waits for the fence."""
 
     disk: DiskId

@@ -19,7 +19,7 @@ from coordinator.store.disk_rows import (
 )
 from coordinator.store.rows import CLUSTER, vm_key
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, InternalPlan, RequestPlan
 from protocol.disks import DiskId, DiskRole
 from protocol.names import NodeName
 
@@ -29,7 +29,7 @@ NO_CLUSTER = Declined(409, "no-cluster", "There is no cluster yet: form one firs
 
 
 @dataclass(frozen=True, slots=True)
-class AddDisk:
+class AddDisk(RequestPlan):
     """Add-ClusterDisk: a disk that all nodes see becomes a resource in Available Storage."""
 
     request: RequestId
@@ -80,7 +80,7 @@ def _not_available(scene: Scene, disk: DiskId) -> Declined:
 
 
 @dataclass(frozen=True, slots=True)
-class RemoveDisk:
+class RemoveDisk(RequestPlan):
     """Remove-ClusterResource of a disk: only from Available Storage. Its owner clears the keys."""
 
     request: RequestId
@@ -106,7 +106,7 @@ class RemoveDisk:
 
 
 @dataclass(frozen=True, slots=True)
-class MoveDisk:
+class MoveDisk(RequestPlan):
     """Another owner, planned: the one there is lets go first. Without `node` the best one."""
 
     request: RequestId | None
@@ -164,7 +164,7 @@ class MoveDisk:
 
 
 @dataclass(frozen=True, slots=True)
-class Release:
+class Release(InternalPlan):
     """A disk that leaves the cluster has an owner again, after the first one died: it clears it."""
 
     disk: DiskId
@@ -178,7 +178,7 @@ class Release:
 
 
 @dataclass(frozen=True, slots=True)
-class SetMaintenance:
+class SetMaintenance(RequestPlan):
     """Maintenance mode. VMs with files there are turned off, and started by hand afterwards."""
 
     request: RequestId

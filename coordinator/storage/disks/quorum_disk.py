@@ -11,7 +11,7 @@ from coordinator.requests import Declined
 from coordinator.storage.disks import queries
 from coordinator.store.disk_rows import DiskRow, DiskState, disk_key
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, InternalPlan
 from protocol.disks import (
     WITNESS_BYTES_MIN,
     DiskContent,
@@ -167,7 +167,7 @@ def unsettled(scene: Scene) -> list[DiskId]:
 
 
 @dataclass(frozen=True, slots=True)
-class Settle:
+class Settle(InternalPlan):
     """The witness's disk has a row from when a node sees it; when the votes name it no more, a view
     without it holds and its holder has released it, it goes to Available Storage.
     """

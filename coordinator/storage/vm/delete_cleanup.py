@@ -18,7 +18,7 @@ from coordinator.store.disk_rows import DiskRow, DiskState
 from coordinator.store.tombstones import DeletedRow, deleted_key
 from coordinator.txn.context import Desk
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, InternalPlan
 from protocol.disks import DiskId
 from protocol.messages import FilesRemoved, RemoveFiles
 from protocol.names import Epoch, Incarnation, VmName, VmSpec
@@ -67,7 +67,7 @@ def check_none_left(scene: Scene, row: DiskRow) -> Declined | None:
 
 
 @dataclass(frozen=True, slots=True)
-class TakeFilesRemoved:
+class TakeFilesRemoved(InternalPlan):
     """The owner has removed what the VM had on its disk, or found nothing of it there."""
 
     disk: DiskId

@@ -14,7 +14,7 @@ from coordinator.storage.disks.states import as_available, moved
 from coordinator.store.disk_rows import DiskRow, DiskState, disk_key
 from coordinator.store.rows import VIEW, AttemptRow, VmRow, attempt_key, vm_key
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, InternalPlan
 from protocol.disks import DiskId, DiskRole, VolumeAccess
 from protocol.names import AttemptId, Decision, NodeName, VmSpec
 
@@ -141,7 +141,7 @@ def way_back(scene: Scene, attempt: AttemptRow) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Follow:
+class Follow(InternalPlan):
     """The disk goes where its VM is: who has it lets go first."""
 
     disk: DiskId
@@ -155,7 +155,7 @@ class Follow:
 
 
 @dataclass(frozen=True, slots=True)
-class HandOver:
+class HandOver(InternalPlan):
     """S10: the guest stands still on the source, and the disks of its group go to the target."""
 
     attempt: AttemptId
@@ -179,7 +179,7 @@ class HandOver:
 
 
 @dataclass(frozen=True, slots=True)
-class GiveBack:
+class GiveBack(InternalPlan):
     """To Available Storage, once nothing of the VM is left on it. What else is there stays."""
 
     disk: DiskId

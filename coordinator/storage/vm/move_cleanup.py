@@ -14,7 +14,7 @@ from coordinator.store.disk_rows import DiskState
 from coordinator.store.move_rows import LeftRow, left_key
 from coordinator.txn.context import Desk
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, InternalPlan
 from protocol.messages import FilesRemoved, RemoveFiles
 from protocol.names import Epoch, Incarnation, VmName, VmSpec, VolumeName
 
@@ -47,7 +47,7 @@ def check_none(scene: Scene, vm: VmName, spec: VmSpec) -> Declined | None:
 
 
 @dataclass(frozen=True, slots=True)
-class TakeGone:
+class TakeGone(InternalPlan):
     """The owner has removed them, or found nothing of them."""
 
     left: LeftRow
@@ -66,7 +66,7 @@ class TakeGone:
 
 
 @dataclass(frozen=True, slots=True)
-class ForgetLeft:
+class ForgetLeft(InternalPlan):
     """Nothing is left of it, or nobody could remove it any more."""
 
     left: LeftRow

@@ -18,7 +18,7 @@ from coordinator.store.disk_rows import DiskRow, disk_key
 from coordinator.store.move_rows import StorageMove
 from coordinator.store.rows import VIEW, VmRow, vm_key
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, InternalPlan, RequestPlan
 from protocol.names import Decision, Incarnation, Outcome, VmName, VmSpec, VolumeName
 from protocol.units import exact_size
 
@@ -41,7 +41,7 @@ def movers_to(scene: Scene, volume: VolumeName) -> tuple[VmName, ...]:
 
 
 @dataclass(frozen=True, slots=True)
-class OpenMove:
+class OpenMove(RequestPlan):
     """The checks, and the move in the VM's row."""
 
     request: RequestId
@@ -108,7 +108,7 @@ def _check_target(scene: Scene, vm: VmRow, row: DiskRow, spec: VmSpec) -> Declin
 
 
 @dataclass(frozen=True, slots=True)
-class SwitchMove:
+class SwitchMove(InternalPlan):
     """open -> committed, and the VM's files are where the move has brought them, or neither."""
 
     vm: VmName
@@ -139,7 +139,7 @@ class SwitchMove:
 
 
 @dataclass(frozen=True, slots=True)
-class AbortMove:
+class AbortMove(RequestPlan):
     """open -> aborted: the files stay where they are. Without a number the one that is open."""
 
     vm: VmName
@@ -170,7 +170,7 @@ class AbortMove:
 
 
 @dataclass(frozen=True, slots=True)
-class CloseMove:
+class CloseMove(InternalPlan):
     """The node lives by the decision."""
 
     vm: VmName

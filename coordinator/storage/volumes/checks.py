@@ -9,7 +9,7 @@ from coordinator.storage.disks import queries
 from coordinator.store.disk_rows import DiskRow, DiskState
 from coordinator.txn.context import Desk
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, RequestPlan
 from protocol.disks import DiskId
 from protocol.messages import CheckVolume, VolumeChecked
 from protocol.names import Epoch, Incarnation
@@ -28,7 +28,7 @@ class _Asked:
 
 
 @dataclass(frozen=True, slots=True)
-class AskCheck:
+class AskCheck(RequestPlan):
     """Writes nothing; that the store takes it shows that this coordinator leads still."""
 
     request: RequestId

@@ -13,7 +13,7 @@ from coordinator.storage.volumes.settings import FOLDER, PROPER, csv_enabled
 from coordinator.store.disk_rows import DiskRow, DiskState, disk_key
 from coordinator.store.rows import CLUSTER
 from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import Draft, RequestPlan
 from protocol.disks import DiskContent, DiskRole
 from protocol.names import VolumeName
 
@@ -22,7 +22,7 @@ SIZE_MIN_BYTES = 16 * 1024 * 1024
 
 
 @dataclass(frozen=True, slots=True)
-class AddVolume:
+class AddVolume(RequestPlan):
     """Add-ClusterSharedVolume: a disk of Available Storage becomes a volume on all nodes.
 
     A blank disk is formatted; one that holds a volume of ours keeps it; over anything else only
@@ -124,7 +124,7 @@ def _used(scene: Scene, row: DiskRow) -> Declined | None:
 
 
 @dataclass(frozen=True, slots=True)
-class RemoveVolume:
+class RemoveVolume(RequestPlan):
     """Remove-ClusterSharedVolume: back to Available Storage, once no VM has files there."""
 
     request: RequestId
@@ -147,7 +147,7 @@ class RemoveVolume:
 
 
 @dataclass(frozen=True, slots=True)
-class RenameVolume:
+class RenameVolume(RequestPlan):
     """Another folder for the volume, on all nodes."""
 
     request: RequestId
@@ -178,7 +178,7 @@ class RenameVolume:
 
 
 @dataclass(frozen=True, slots=True)
-class SetRedirected:
+class SetRedirected(RequestPlan):
     """Turn redirected access on or off: for all nodes but the owner."""
 
     request: RequestId
