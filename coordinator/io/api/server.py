@@ -76,7 +76,7 @@ def application(
         return _json(Reply(HTTPStatus.OK, await asyncio.to_thread(described)))
 
     async def docs(request: web.Request) -> web.Response:
-        page = docs_page(await asyncio.to_thread(described))
+        page = await asyncio.to_thread(lambda: docs_page(described()))
         return web.Response(text=page, content_type="text/html")
 
     async def events(request: web.Request) -> web.StreamResponse:
