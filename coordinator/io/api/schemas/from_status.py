@@ -53,7 +53,7 @@ def one(rows: tuple[Data, ...], key: str, value: object) -> Data | None:
 def named(rows: tuple[Data, ...], word: str, name: str, *exact: str) -> Data | None:
     """The row that goes by `word`: by its `name` in any case of letters, or by one of the others.
 
-    The core finds disks and volumes by the same words (coordinator.storage.disks.by_name).
+    The core finds disks and volumes by the same words (storage.disks.queries.by_name).
     """
     for row in rows:
         if row[name].lower() == word.lower() or word in [row[key] for key in exact]:
