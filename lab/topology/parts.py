@@ -93,7 +93,7 @@ Counted = BeforeValidator(_counted, json_schema_input_type=int | dict[str, Coord
 def why_no_property(name: str, value: Any, personality: str) -> str:
     """Why a property cannot be set so; empty if it can."""
     # With much of the coordinator, which topologies without properties do not wait for.
-    from coordinator.membership.properties import PROPERTIES
+    from coordinator.properties import PROPERTIES
 
     entry = PROPERTIES.get(name)
     if entry is None:

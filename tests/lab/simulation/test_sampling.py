@@ -1,7 +1,6 @@
 """The question what a guest writes goes through a simulated cluster as through a real one."""
 
-from coordinator.requests import Accepted, CreateVm, Response
-from coordinator.requests.forecast import EstimateDrain, EstimateVm
+from coordinator.requests import Accepted, CreateVm, EstimateDrain, EstimateVm, Response
 from lab.simulation.cluster import Setting, SimCluster
 from lab.simulation.operators import wave_vm
 from protocol.names import PAGE_BYTES, NodeName, VmName

@@ -29,6 +29,8 @@ def test_text_of_the_document_is_escaped_and_schemas_are_linked():
 
 
 def test_coordinator_starts_without_importing_jinja2():
-    code = "import sys, coordinator.io.program; sys.exit('jinja2' in sys.modules)"
+    code = "import sys, coordinator.io.program; print('jinja2' in sys.modules)"
 
-    subprocess.run([sys.executable, "-c", code], cwd=Path(__file__).parents[4], check=True)
+    output = subprocess.check_output([sys.executable, "-c", code], cwd=Path(__file__).parents[4])
+
+    assert output == b"False\n"
