@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 import secrets
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass, field, replace
 from random import Random
 from typing import Any
 
@@ -24,6 +24,7 @@ from lab.recording.live import Recorder
 from lab.scenarios.history import History, Span, history_since
 from lab.scenarios.live.lab import DELAY_S, THRESHOLD, topology_for
 from lab.scenarios.standing import Standing
+from lab.topology.topology import Topology
 from protocol.names import QuorumMode
 
 LIFE_S = 300.0
@@ -77,42 +78,73 @@ class Ground:
     """Lets signals end it as Ctrl-C does."""
 
 
+@dataclass
+class CheckedLab:
+    """A running lab whose run is recorded and checked."""
+
+    cluster: Cluster
+    judge: Judge = field(default_factory=Judge)
+    failures: list[str] = field(default_factory=list)
+    doubts: list[str] = field(default_factory=list)
+    """Reasons why the run is inconclusive."""
+
+    keeps_logs: bool = False
+    """Keep the logs and the run record even if there is no failure."""
+
+
+@contextlib.asynccontextmanager
+async def checked_lab(
+    topology: Topology, ground: Ground, *, check_liveness: bool = True
+) -> AsyncIterator[CheckedLab]:
+    """Start a lab, record it while the block runs, check the record and stop the lab.
+
+    The checker's findings are appended to those that the block has put in `failures` and `doubts`.
+    After a failure, the logs and the run record are kept in the home's `failed` folder. Without
+    `check_liveness`, only the safety invariants (ids that begin with I) count.
+    """
+    ground.keep(topology.name)
+    async with running(topology, ground.home, fabric=ground.fabric) as cluster:
+        lab = CheckedLab(cluster)
+        async with recorded(cluster, lab.judge):
+            yield lab
+        lines = lab.judge.lines
+        judgement = judged(Record(replace(line, number=at) for at, line in enumerate(lines, 1)))
+        found = [
+            f"{one.invariant.id}: {proof.text}"
+            for one in judgement.findings
+            if check_liveness or one.invariant.id.startswith("I")
+            for proof in one.contradictions
+        ]
+        lab.failures = list(dict.fromkeys([*lab.failures, *found]))
+        if judgement.doubt:
+            lab.doubts.append(judgement.doubt)
+        if lab.failures or lab.keeps_logs:
+            keep_logs(cluster.lab, ground.home)
+            path = ground.home.failed_logs(topology.name) / "record.jsonl"
+            path.write_text("".join(map(as_text, lines)), encoding="utf-8")
+            ground.note(f"logs, and the record for hvlab check: {path.parent}")
+
+
 async def lived(seed: int, schedule: Schedule, director: Director, ground: Ground) -> Life:
     """One life; if a promise was broken its record and its logs are kept in the home."""
     script = schedule.script()
     calm = topology_for(script, f"chaos-{secrets.token_hex(2)}").with_relay()
-    topology = calm.with_clocks(clocks_of(seed, calm.nodes))
-    home, note = ground.home, ground.note
-    judge, trouble = Judge(), ""
-    ground.keep(topology.name)
-    async with running(topology, home, fabric=ground.fabric) as cluster:
-        chaos = LiveChaos(cluster, script, director, judge, note)
-        async with recorded(cluster, judge):
-            try:
-                await chaos.play()
-                tally = tally_of(await _history(chaos), chaos.settled_s)
-            except Broken as exc:
-                trouble, tally = str(exc), Tally()
-        record = Record(replace(line, number=at) for at, line in enumerate(judge.lines, 1))
-        judgement = judged(record)
-        found = [
-            f"{one.invariant.id}: {proof.text}"
-            for one in judgement.findings
-            for proof in one.contradictions
-        ]
-        trouble = "; ".join(dict.fromkeys([*filter(None, [trouble]), *found]))
-        if trouble:
-            keep_logs(cluster.lab, home)
-            path = home.failed_logs(topology.name) / "record.jsonl"
-            path.write_text("".join(map(as_text, judge.lines)), encoding="utf-8")
-            note(f"logs, and the record for hvlab check: {path.parent}")
+    tally = Tally()
+    async with checked_lab(calm.with_clocks(clocks_of(seed, calm.nodes)), ground) as lab:
+        chaos = LiveChaos(lab.cluster, script, director, lab.judge, ground.note)
+        try:
+            await chaos.play()
+            tally = tally_of(await _history(chaos), chaos.settled_s)
+        except Broken as exc:
+            lab.failures.append(str(exc))
+        lab.doubts += chaos.vague
     return Life(
         seed=seed,
         fabric=ground.fabric.name,
         schedule=schedule.with_lines(chaos.schedule).text(),
         played_s=chaos.now_s,
-        trouble=trouble,
-        vague="; ".join([*chaos.vague, *filter(None, [judgement.doubt])]),
+        trouble="; ".join(lab.failures),
+        vague="; ".join(lab.doubts),
         tally=tally,
     )
 

@@ -1,0 +1,1 @@
+"""Entry point of `make chaos-storage`. The code is in `lab.chaos.storage`."""

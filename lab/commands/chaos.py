@@ -13,6 +13,7 @@ from cli.errors import DONE, BadWords
 from cli.io.runner import run
 from cli.session import Json, examples
 from lab.commands.labs import ending_in_order, home, noting, print_data
+from lab.home import Home
 
 if TYPE_CHECKING:
     from lab.chaos.labs import Ground
@@ -22,24 +23,49 @@ if TYPE_CHECKING:
 SEEDS = 1_000_000
 """What seeds are drawn from, if none is given."""
 
+MINUTES = 10.0
+STORAGE_ROUNDS = 200
+
 
 def chaos(
     seed: Annotated[
         int | None, typer.Option(min=0, help="What is done, and to whom; left out: by chance.")
     ] = None,
     minutes: Annotated[
-        float, typer.Option(min=0.05, help="For how long; simulated: the sum over all seeds.")
-    ] = 10.0,
+        float | None,
+        typer.Option(
+            min=0.05, help=f"For how long; simulated: the sum over all seeds. Default: {MINUTES:g}."
+        ),
+    ] = None,
     fabric: Annotated[
-        str, typer.Option(help="simulated, loopback or netns: what is hurt.")
-    ] = "simulated",
+        str | None,
+        typer.Option(
+            help="simulated, loopback or netns. Default: simulated; with --storage, loopback."
+        ),
+    ] = None,
+    storage: Annotated[
+        bool,
+        typer.Option(
+            "--storage",
+            help="Inject storage faults one at a time, then check that the disks hold every"
+            " acknowledged write.",
+        ),
+    ] = False,
+    rounds: Annotated[
+        int | None,
+        typer.Option(min=1, help=f"Number of rounds of --storage. Default: {STORAGE_ROUNDS}."),
+    ] = None,
     replay: Annotated[
         Path | None,
         typer.Option(metavar="FILE", help="Do once more what this file says, and nothing else."),
     ] = None,
     save: Annotated[
-        Path, typer.Option(metavar="FOLDER", help="Where a scenario of what broke something goes.")
-    ] = Path(),
+        Path | None,
+        typer.Option(
+            metavar="FOLDER",
+            help="Where a scenario of what broke something goes. Default: the current folder.",
+        ),
+    ] = None,
     tries: Annotated[
         int | None,
         typer.Option(min=0, help="How often it may be played to find a smaller one; 0: never."),
@@ -58,16 +84,40 @@ def chaos(
     from lab.chaos import campaign  # with the simulation and all that starts labs
     from lab.chaos.summary import figures, told
     from lab.scenarios.played import EXIT_CODES, worst
-    from lab.scenarios.playing import fabric_of
+    from lab.scenarios.playing import SIMULATED, fabric_of
 
+    note = noting(as_json)
+    if storage:
+        unsupported = {
+            "--minutes": minutes,
+            "--replay": replay,
+            "--save": save,
+            "--tries": tries,
+            "--at-once": at_once,
+        }
+        if given := [flag for flag, value in unsupported.items() if value is not None]:
+            raise BadWords(
+                f"--storage cannot be combined with {', '.join(given)}:"
+                " it takes --rounds, --seed, --fabric and --json"
+            )
+        if (real := fabric_of("loopback" if fabric is None else fabric)) is None:
+            raise BadWords(
+                "--storage needs real processes: use --fabric loopback, or hvlab sim --storage"
+            )
+        if seed is None:
+            note(f"seed {(seed := secrets.randbelow(SEEDS))}")
+        raise typer.Exit(run_storage(seed, rounds or STORAGE_ROUNDS, home(), real, note, as_json))
+    if rounds is not None:
+        raise BadWords("--rounds needs --storage: add it, or use --minutes")
+    minutes, save = minutes or MINUTES, save or Path()
     if not save.is_dir():
         raise BadWords(f"there is no folder {save}: give one that is there")
-    made_by, note = fabric_of(fabric), noting(as_json)
+    made_by = fabric_of(SIMULATED if fabric is None else fabric)
     schedule = None if replay is None else campaign.schedule_of(replay, is_real=made_by is not None)
     if seed is None and schedule is None:
         note(f"seed {(seed := secrets.randbelow(SEEDS))}")
     with contextlib.ExitStack() as stack:
-        ground = None if made_by is None else stack.enter_context(grounded(made_by, note))
+        ground = None if made_by is None else stack.enter_context(grounded(home(), made_by, note))
         if schedule is not None:
             lives = [campaign.again(schedule, seed, ground)]
         elif ground is not None:
@@ -83,6 +133,27 @@ def chaos(
         typer.echo("\n".join(told(data)))
     if (code := EXIT_CODES[worst(life.verdict for life in lives)]) != DONE:
         raise typer.Exit(code)
+
+
+def run_storage(
+    seed: int,
+    rounds: int,
+    where: Home,
+    fabric: "Fabric",
+    note: Callable[[str], None],
+    as_json: bool,
+) -> int:
+    """Run the storage rounds on a lab in `where`, print the result and return the exit code."""
+    from lab.chaos.storage.rounds import play, summary_lines
+    from lab.scenarios.played import EXIT_CODES
+
+    with grounded(where, fabric, note) as ground:
+        outcome = run(ending_in_order(play(seed, rounds, ground)))
+    if as_json:
+        print_data(outcome.data)
+    else:
+        typer.echo("\n".join(summary_lines(outcome.data)))
+    return EXIT_CODES[outcome.verdict]
 
 
 def saved(
@@ -115,13 +186,12 @@ def simulated(seed: int, minutes: float, processes: int | None, as_json: bool) -
 
 
 @contextlib.contextmanager
-def grounded(made_by: "Fabric", note: Callable[[str], None]) -> "Iterator[Ground]":
+def grounded(where: Home, made_by: "Fabric", note: Callable[[str], None]) -> "Iterator[Ground]":
     """Where labs end with this process, even if it is killed."""
     from lab.chaos.guard import guarded
     from lab.chaos.labs import Ground
     from lab.process.reaper import keeping
 
-    where = home()
     with guarded(where), keeping(where) as keeper:
         yield Ground(where, made_by, keeper.keep, note, ending_in_order)
 
@@ -131,6 +201,7 @@ def add_to(app: typer.Typer) -> None:
         epilog=examples(
             "hvlab chaos --minutes 1000",
             "hvlab chaos --minutes 5 --fabric loopback --seed 7",
+            "hvlab chaos --storage --rounds 20",
             "hvlab chaos --replay chaos-loopback-7.script --fabric loopback",
             "hvlab play chaos-simulated-7.script",
         )

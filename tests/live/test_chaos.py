@@ -1,10 +1,14 @@
 """`hvlab chaos` on processes: it hurts, judges and heals, and nothing of it outlives its runner."""
 
+import json
 import signal
 import subprocess
+import sys
 from pathlib import Path
 
-from cli.errors import DONE
+import pytest
+
+from cli.errors import DONE, OFF
 from lab.process.procfs import runs
 from tests.live.cli import ROOT, WITHIN_S, Cli
 
@@ -36,3 +40,63 @@ def test_whoever_kills_the_runner_finds_nothing_of_its_lab_a_moment_later(tmp_pa
 
     assert not any(runs(process) for process in lab.processes)
     assert cli.home.labs() == ()
+
+
+def check_storage_result(result, rounds):
+    assert list(result) == [
+        "verdict",
+        "seed",
+        "rounds",
+        "refused",
+        "deeds",
+        "counted",
+        "stuck",
+        "wrong",
+        "unknown",
+        "seconds",
+    ]
+    assert (result["verdict"], result["seed"]) == ("pass", 1)
+    assert (result["stuck"], result["wrong"], result["unknown"]) == ("", [], [])
+    assert result["rounds"] + result["refused"] == rounds
+    assert result["counted"] > 0
+
+
+def test_storage_rounds_end_with_a_check_of_the_disks(tmp_path):
+    cli = Cli(tmp_path, "")
+
+    result = cli.data("chaos", "--storage", "--rounds", "2", "--seed", "1", apart=True)
+
+    check_storage_result(result, rounds=2)
+    assert cli.home.labs() == ()
+
+
+def test_chaos_storage_module_runs_storage_rounds_with_seed_1(tmp_path):
+    done = subprocess.run(
+        [sys.executable, "-m", "lab.chaos_storage", "--rounds", "1", "--json"],
+        cwd=ROOT,
+        env=Cli(tmp_path, "").env,
+        capture_output=True,
+        text=True,
+        timeout=WITHIN_S,
+        check=False,
+    )
+
+    assert done.returncode == DONE, (done.stdout, done.stderr)
+    check_storage_result(json.loads(done.stdout), rounds=1)
+    assert "round 1 of 1" in done.stderr
+
+
+@pytest.mark.parametrize(
+    ("flags", "named"),
+    [
+        ("--rounds 3", "--storage"),
+        ("--storage --minutes 1", "--minutes"),
+        ("--storage --tries 0", "--tries"),
+        ("--storage --fabric simulated", "hvlab sim --storage"),
+    ],
+)
+def test_flags_that_do_not_fit_together_are_a_usage_error(tmp_path, flags, named):
+    code, _, error = Cli(tmp_path, "").call("chaos", *flags.split())
+
+    assert code == OFF
+    assert named in error

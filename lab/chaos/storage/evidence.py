@@ -5,10 +5,10 @@ registered then, the disks hold the entries of ledgers, and the workers' shared 
 entries each guest had counted. Pure: lists in, findings out.
 """
 
-import enum
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
+from lab.scenarios.expectations import Verdict
 from protocol.disks import KEY_BYTES
 from san.io.evidence import KeysSeen, Kind, Seen, WriteSeen
 
@@ -34,12 +34,6 @@ class Owned:
     lun: int
     epoch: int
     life: bytes
-
-
-class Verdict(enum.Enum):
-    PASS = "pass"
-    FAIL = "fail"
-    INCONCLUSIVE = "inconclusive"
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,7 +5,8 @@ from dataclasses import replace
 
 import pytest
 
-from lab.chaos_storage.evidence import EntryFound, Findings, Owned, Verdict, judged
+from lab.chaos.storage.evidence import EntryFound, Findings, Owned, judged
+from lab.scenarios.expectations import Verdict
 from san.io.evidence import KeysSeen, Seen, WriteSeen
 
 A, B = "iqn.2026-01.hvlab:a,i,0x1", "iqn.2026-01.hvlab:b,i,0x1"

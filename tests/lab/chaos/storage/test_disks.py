@@ -6,7 +6,7 @@ import numpy as np
 import xxhash
 
 from agent.guests.checksummed_blocks import ENTRY, seal
-from lab.chaos_storage.disks import LUN_BLOCK_BYTES, entries_on
+from lab.chaos.storage.disks import LUN_BLOCK_BYTES, entries_on
 
 ENTRY_BYTES = 4096
 

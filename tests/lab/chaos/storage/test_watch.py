@@ -2,7 +2,7 @@
 
 from typing import cast
 
-from lab.chaos_storage.watch import Watch
+from lab.chaos.storage.watch import Watch
 from lab.cluster import Cluster
 
 

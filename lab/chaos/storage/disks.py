@@ -7,7 +7,7 @@ import numpy as np
 import xxhash
 
 from agent.guests.checksummed_blocks import ENTRY, unsealed
-from lab.chaos_storage.evidence import EntryFound
+from lab.chaos.storage.evidence import EntryFound
 
 LUN_BLOCK_BYTES = 512
 

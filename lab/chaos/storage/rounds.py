@@ -1,0 +1,328 @@
+"""The rounds of `hvlab chaos --storage`, on a lab with a SAN and guests that write ledgers.
+
+Each round injects one fault or runs one operation, then waits until every guest writes again. At
+the end the guests are stopped, and the SAN's log and the contents of its LUNs are compared with
+the writes that were acknowledged to the guests (`evidence.py`).
+"""
+
+import asyncio
+import contextlib
+import random
+import secrets
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable
+from dataclasses import dataclass
+from typing import Any
+
+from agent.guests.ledger_log import WINDOW
+from agent.storage.csvfs.extents import BLOCK_BYTES
+from agent.storage.csvfs.layout import HEAD_BLOCKS
+from cli.errors import ShellError
+from lab.chaos.labs import CheckedLab, Ground, checked_lab
+from lab.chaos.live import Broken
+from lab.chaos.live_looks import ASK_S
+from lab.chaos.storage.disks import LUN_BLOCK_BYTES, entries_on
+from lab.chaos.storage.evidence import EntryFound, Findings, Owned, judged
+from lab.chaos.storage.watch import Watch
+from lab.cluster import until
+from lab.errors import LabError
+from lab.scenarios.expectations import Verdict
+from lab.scenarios.live.faults import LiveFaults
+from lab.topology.topology import Topology, parse_topology
+from protocol.disks import key_of_life
+from protocol.names import ClusterId, Incarnation
+from san.io.evidence import read_evidence
+
+NODES = ("node1", "node2", "node3")
+VOLUMES = 2
+GUESTS = 4
+ENTRY_BYTES = 4096
+WORKLOAD = f"ledger:rate=48KiB/s,entry={ENTRY_BYTES}"
+WELL_WITHIN_S = 90.0
+ONLINE_EVENT, PENDING_EVENT = 9063, 9062
+FINDINGS_SHOWN = 20
+
+
+def topology() -> Topology:
+    nodes = ", ".join(f"{node}: {{memory: 512MiB}}" for node in NODES)
+    luns = ", ".join(
+        f"{{name: data{number}, size: 1GiB, use: volume}}" for number in range(1, VOLUMES + 1)
+    )
+    return parse_topology(
+        f"name: chaos-storage-{secrets.token_hex(2)}\n"
+        "timing: {delay: 250ms, threshold: 5}\n"
+        "networks:\n"
+        "  management: {subnet: 10.0.1.0/24, gateway: true}\n"
+        "  csv: {subnet: 10.0.2.0/24, metric: 900}\n"
+        "  storage: {subnet: 10.0.8.0/24, role: None}\n"
+        f"nodes: {{{nodes}}}\n"
+        "coordinator: {networks: [management, csv]}\n"
+        f"san: {{luns: [{luns}]}}\n"
+    )
+
+
+class Refused(Exception):
+    """What was to be done did not come to be, and hurt nothing."""
+
+
+class Chaos:
+    """One lab, from its volumes to the verdict."""
+
+    def __init__(self, lab: CheckedLab, seed: int, note: Callable[[str], None]) -> None:
+        self.cluster, self.judge, self.note = lab.cluster, lab.judge, note
+        self.faults = LiveFaults(self.cluster, ASK_S)
+        self.random = random.Random(seed)
+        self.vms = {f"ledger{number}": seed * 1000 + number for number in range(1, GUESTS + 1)}
+        self.watch = Watch(self.cluster, self.vms)
+        self.done: dict[str, int] = {}
+        self.refused = 0
+
+    async def prepare(self) -> None:
+        """Volumes, and a guest with a ledger on each in turn."""
+        for number, (name, seed) in enumerate(self.vms.items()):
+            await self.cluster.api.post(
+                "/vms",
+                {
+                    "name": name,
+                    "memory": 8 << 20,
+                    "workload": WORKLOAD,
+                    "fill": "zero",
+                    "seed": seed,
+                    "volume": f"Volume{number % VOLUMES + 1}",
+                    "disks": [128 << 20],
+                },
+            )
+        await self.until_well()
+
+    async def rounds(self, count: int) -> None:
+        for number in range(1, count + 1):
+            name = self.random.choice(list(DEEDS))
+            began = time.monotonic()
+            try:
+                await DEEDS[name](self)
+                self.done[name] = self.done.get(name, 0) + 1
+            except (ShellError, Refused) as refused:
+                self.refused += 1
+                self.note(f"round {number} of {count}: {name} was refused: {refused}")
+            self.judge.check()
+            await self.until_well()
+            self.note(f"round {number} of {count}: {name}, {time.monotonic() - began:.1f} s")
+
+    async def until_well(self) -> None:
+        """Every guest counts entries again; LabError with what was seen if one does not."""
+        before = dict(self.watch.counted)
+
+        async def look() -> bool | None:
+            self.watch.look()
+            grown = [self.watch.counted.get(s, 0) > before.get(s, 0) for s in self.vms.values()]
+            return True if all(grown) and await self._all_up() else None
+
+        try:
+            await until("not every ledger grows again", look, WELL_WITHIN_S)
+        except LabError as exc:
+            raise LabError(f"{exc}: {await self._how_it_stands()}") from exc
+
+    async def _how_it_stands(self) -> str:
+        with contextlib.suppress(ShellError):
+            vms = [
+                f"{row['name']} {row['state']} on {row['node']} {row.get('reason') or ''}".strip()
+                for row in await self.cluster.api.get("/vms")
+            ]
+            nodes = [
+                f"{row['name']} {row['state']}" for row in await self.cluster.api.get("/nodes")
+            ]
+            volumes = [
+                f"{row['name']} {row['state']} {[way['access'] for way in row['nodes']]}"
+                for row in await self.cluster.api.get("/volumes")
+            ]
+            return "; ".join([*vms, *nodes, *volumes, f"counted {self.watch.counted}"])
+        return "the coordinator does not answer"
+
+    async def _all_up(self) -> bool:
+        with contextlib.suppress(ShellError):
+            nodes = await self.cluster.api.get("/nodes")
+            volumes = await self.cluster.api.get("/volumes")
+            ways = [way["access"] for volume in volumes for way in volume["nodes"]]
+            return all(row["state"] == "Up" for row in nodes) and set(ways) == {"direct"}
+        return False
+
+    # ---- what hurts
+
+    def _node(self) -> str:
+        return self.random.choice(NODES)
+
+    async def _owner(self) -> str:
+        volumes = await self.cluster.api.get("/volumes")
+        return str(self.random.choice(volumes)["owner"] or NODES[0])
+
+    async def _inject(self, fault: str, duration_s: float, repair: str) -> None:
+        """Run the scenario command `fault`, and `repair` after `duration_s`."""
+        await self.faults.do(fault.split())
+        await asyncio.sleep(duration_s)
+        await self.faults.do(repair.split())
+
+    async def _kill(self, node: str) -> None:
+        await self._inject(f"kill {node}", self.random.choice([0.0, 1.0, 4.0]), f"revive {node}")
+
+    async def fail_over(self) -> None:
+        await self._kill(self._node())
+
+    async def kill_owner(self) -> None:
+        await self._kill(await self._owner())
+
+    async def freeze_owner(self) -> None:
+        """For longer than its lease: it wakes as one who was deposed."""
+        node = await self._owner()
+        await self._inject(f"freeze-node {node}", self.random.uniform(0.5, 6.0), f"thaw {node}")
+
+    async def move_volume(self) -> None:
+        volume = f"Volume{self.random.randint(1, VOLUMES)}"
+        await self.cluster.api.post(f"/volumes/{volume}/move", {"to": self._node()})
+
+    async def redirect(self) -> None:
+        volume = f"Volume{self.random.randint(1, VOLUMES)}"
+        await self.cluster.api.post(f"/volumes/{volume}/redirect", {"on": True})
+        await asyncio.sleep(self.random.uniform(0.2, 1.5))
+        await self.cluster.api.post(f"/volumes/{volume}/redirect", {"on": False})
+
+    async def lose_path(self) -> None:
+        node = self.random.choice([self._node(), await self._owner()])
+        await self._inject(f"cut {node} san", self.random.uniform(0.2, 3.0), f"heal {node} san")
+
+    async def migrate(self) -> None:
+        vm = self.random.choice(sorted(self.vms))
+        row = await self.cluster.vm(vm)
+        to = self.random.choice([node for node in NODES if node != row["node"]])
+        record = await self.cluster.ended(await self.cluster.migrate(vm, to, "full"))
+        if record["outcome"] != "completed":
+            raise Refused(f"it {record['outcome']}: {record['reason']}")
+
+    async def kill_san(self) -> None:
+        await self._inject("kill san", self.random.uniform(0.0, 1.0), "revive san")
+
+    async def pause_san(self) -> None:
+        await self._inject("freeze san", self.random.uniform(0.2, 2.0), "thaw san")
+
+    # ---- the end
+
+    async def findings(self) -> Findings:
+        """Guests are stopped, so that nothing changes any more while it is looked at."""
+        for vm in self.vms:
+            with contextlib.suppress(ShellError):
+                await self.cluster.api.post(f"/vms/{vm}/stop", {})
+        await until("not every guest stopped", self._all_stopped, WELL_WITHIN_S)
+        owners = await self._owners()
+        lab = self.cluster.lab
+        assert lab.sans
+        found: list[EntryFound] = []
+        for lun in range(VOLUMES):
+            path = lab.san_dir / "luns" / f"data{lun + 1}.img"
+            found += entries_on(path, lun, ENTRY_BYTES)
+        log = list(read_evidence(lab.san_dir / "evidence"))
+        head = HEAD_BLOCKS * BLOCK_BYTES // LUN_BLOCK_BYTES
+        return judged(log, found, self.watch.counted, owners, WINDOW, head)
+
+    async def _all_stopped(self) -> bool | None:
+        self.watch.look()
+        rows = await self.cluster.api.get("/vms")
+        return True if all(row["state"] in ("Offline", "Failed") for row in rows) else None
+
+    async def _owners(self) -> list[Owned]:
+        """From the event log: whom each disk was given to, under which epoch, in which life."""
+        ids = {row["name"]: row["id"] for row in await self.cluster.api.get("/disks")}
+        luns = self.cluster.lab.san.ready["luns"]
+        numbers = {disk: number for number, disk in enumerate(luns.values())}
+        cluster = ClusterId((await self.cluster.api.get("/status"))["cluster_id"])
+        owners, after = [], 0
+        while events := await self.cluster.api.get("/log", after=after, limit=1000):
+            after = events[-1]["index"]
+            for event in events:
+                if event["id"] not in (ONLINE_EVENT, PENDING_EVENT) or event["epoch"] is None:
+                    continue
+                disk = next((ids[name] for name in ids if name and name in event["text"]), None)
+                life = self.watch.life_at(event["node"], event["at"])
+                if disk in numbers and life is not None:
+                    key = key_of_life(cluster, Incarnation(life))
+                    owners.append(Owned(numbers[disk], event["epoch"], key))
+        return owners
+
+
+DEEDS: dict[str, Callable[[Chaos], Awaitable[None]]] = {
+    "failover": Chaos.fail_over,
+    "owner killed": Chaos.kill_owner,
+    "owner frozen": Chaos.freeze_owner,
+    "owner moved": Chaos.move_volume,
+    "redirected": Chaos.redirect,
+    "path lost": Chaos.lose_path,
+    "migration": Chaos.migrate,
+    "san killed": Chaos.kill_san,
+    "san paused": Chaos.pause_san,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Outcome:
+    """What came of it, for people and for scripts."""
+
+    verdict: Verdict
+    data: dict[str, Any]
+
+
+async def play(seed: int, count: int, ground: Ground) -> Outcome:
+    """Run `count` rounds on a new lab, then check its disks and its run record."""
+    began, stuck = time.monotonic(), ""
+    # A round may restart a node faster than the recorder samples processes, which L3 would report
+    # as the removal of a live node. `until_well` checks progress after each round instead.
+    async with checked_lab(topology(), ground, check_liveness=False) as lab:
+        chaos = Chaos(lab, seed, ground.note)
+        async with watching(chaos.watch):
+            try:
+                await chaos.prepare()
+                await chaos.rounds(count)
+            except Broken as exc:
+                lab.failures.append(str(exc))
+            except LabError as exc:
+                lab.failures.append(stuck := str(exc))
+            disks = await chaos.findings()
+        lab.failures += disks.wrong
+        lab.doubts += disks.unknown
+        lab.keeps_logs = bool(disks.unknown)
+    verdict = Findings(tuple(lab.failures), tuple(lab.doubts)).verdict
+    data = {
+        "verdict": verdict.value,
+        "seed": seed,
+        "rounds": sum(chaos.done.values()),
+        "refused": chaos.refused,
+        "deeds": chaos.done,
+        "counted": sum(chaos.watch.counted.values()),
+        "stuck": stuck,
+        "wrong": [failure for failure in lab.failures if failure != stuck],
+        "unknown": lab.doubts,
+        "seconds": round(time.monotonic() - began, 1),
+    }
+    return Outcome(verdict, data)
+
+
+@contextlib.asynccontextmanager
+async def watching(watch: Watch) -> AsyncIterator[None]:
+    task = asyncio.create_task(watch.forever())
+    try:
+        yield
+    finally:
+        task.cancel()
+        with contextlib.suppress(asyncio.CancelledError):
+            await task
+
+
+def summary_lines(data: dict[str, Any]) -> list[str]:
+    """Format `Outcome.data` for a terminal."""
+    counts = ", ".join(f"{name} {count}" for name, count in sorted(data["deeds"].items()))
+    lines = [
+        f"{data['rounds']} rounds in {data['seconds']} s: {counts}",
+        f"{data['counted']} entries were counted by their guests",
+    ]
+    for kind in ("wrong", "unknown"):
+        lines += [f"{kind}: {finding}" for finding in data[kind][:FINDINGS_SHOWN]]
+    if data["stuck"]:
+        lines.append(f"stuck: {data['stuck']}")
+    return [*lines, f"verdict: {data['verdict']} (seed {data['seed']})"]
