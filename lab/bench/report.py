@@ -1,6 +1,5 @@
 """The HTML report: one file with tables and pictures, which reads nothing from anywhere else."""
 
-import html
 import os
 import platform
 from collections.abc import Callable, Sequence
@@ -13,20 +12,10 @@ from lab.bench import plots
 from lab.bench.figures import Spread
 from lab.bench.migration.comparing import Compared, Found
 from lab.bench.moving import Measured
+from lab.bench.templating import render
 from lab.process.procfs import machine_memory_bytes
 from protocol.io.realtime import may_hasten
 
-STYLE = """
-body { font: 15px/1.45 system-ui, sans-serif; max-width: 62rem; margin: 2rem auto; color: #222; }
-table { border-collapse: collapse; margin: .6rem 0 1rem; font-size: 13px; }
-th, td { padding: .25rem .6rem; border-bottom: 1px solid #ddd; text-align: right; }
-th:first-child, td:first-child { text-align: left; }
-td.missing { text-align: left; color: #a33; }
-code { background: #f4f4f4; padding: .1rem .3rem; }
-figure { margin: 0 0 1rem; } figcaption { font-size: 13px; color: #555; }
-svg { max-width: 100%; height: auto; }
-.held, .pass { color: #1a7f37; } .missed, .fail { color: #a33; } .inconclusive { color: #b8860b; }
-"""
 MARKED = ("held", "missed", "pass", "fail", "inconclusive")
 """Words at the head of a cell that have a colour."""
 
@@ -185,54 +174,14 @@ def _drawn(run: Measured) -> dict[str, object]:
     return {name: getattr(run, name) for name in names}
 
 
-def page(title: str, machine: Machine, command: str, sections: Sequence[Section]) -> str:
-    """The whole file."""
-    body = "".join(map(_section, sections))
-    contents = "".join(
-        f'<li><a href="#s{number}">{_text(section.title)}</a></li>'
-        for number, section in enumerate(sections)
+def page(
+    title: str,
+    machine: Machine,
+    command: str,
+    sections: Sequence[Section],
+    template: str = "bench/report.html",
+) -> str:
+    """Render a self-contained HTML report. Another `template` must extend the default one."""
+    return render(
+        template, title=title, machine=machine, command=command, sections=sections, marked=MARKED
     )
-    for number in range(len(sections)):
-        body = body.replace("<section>", f'<section id="s{number}">', 1)
-    return (
-        f'<!doctype html><html lang="en"><meta charset="utf-8"><title>{_text(title)}</title>'
-        f"<style>{STYLE}</style><h1>{_text(title)}</h1><p>{_text(str(machine))}</p>"
-        f"<p><code>{_text(command)}</code></p><ul>{contents}</ul>{body}</html>\n"
-    )
-
-
-def _section(section: Section) -> str:
-    tables = "".join(map(_table, section.tables))
-    pictures = "".join(
-        f"<figure>{drawn}<figcaption>{_text(about)}</figcaption></figure>"
-        for drawn, about in section.pictures
-    )
-    remarks = "".join(f"<p>{_text(remark)}</p>" for remark in section.remarks)
-    return (
-        f"<section><h2>{_text(section.title)}</h2><p>{_text(section.about)}</p>"
-        f"{remarks}{tables}{pictures}</section>"
-    )
-
-
-def _table(table: Table) -> str:
-    head = "".join(f"<th>{_text(name)}</th>" for name in table.columns)
-    rows = "".join(_table_row(row, len(table.columns)) for row in table.rows)
-    caption = f"<p><small>{_text(table.caption)}</small></p>" if table.caption else ""
-    return f"<table><tr>{head}</tr>{rows}</table>{caption}"
-
-
-def _table_row(row: Sequence[str], width: int) -> str:
-    if len(row) == 2 < width:
-        why = f'<td class="missing" colspan="{width - 1}">{_text(row[1])}</td>'
-        return f"<tr><td>{_text(row[0])}</td>{why}</tr>"
-    cells = "".join(f"<td{_mark(cell)}>{_text(cell)}</td>" for cell in row)
-    return f"<tr>{cells}</tr>"
-
-
-def _mark(cell: str) -> str:
-    word = cell.partition(" ")[0]
-    return f' class="{word}"' if word in MARKED else ""
-
-
-def _text(words: str) -> str:
-    return html.escape(words)

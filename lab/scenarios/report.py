@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from lab.bench.report import Machine, Section, Table, page
 from lab.scenarios.played import Played
-from lab.scenarios.time_line import LOOK, ZOOM, time_line
+from lab.scenarios.time_line import time_line
 
 TITLE = "hvlab play: what became of scenarios"
 CAPTION = (
@@ -14,8 +14,8 @@ CAPTION = (
 
 def report(machine: Machine, command: str, played: Sequence[Played]) -> str:
     """The whole file."""
-    told = page(TITLE, machine, command, [_section(one) for one in played])
-    return told.replace("</html>", f"{LOOK}{ZOOM}</html>")
+    sections = [_section(one) for one in played]
+    return page(TITLE, machine, command, sections, "scenarios/report.html")
 
 
 def _section(one: Played) -> Section:

@@ -5,64 +5,17 @@ Where a bar lies follows in CSS from its own time and from what is shown, so the
 numbers and draws nothing; without it the whole run is shown.
 """
 
-import html
 import itertools
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
 from lab.bench.plots import BLACKOUT, COLOURS, ROUND
+from lab.bench.templating import render
 from lab.scenarios.history import MEMBERSHIP, History, Span, spells
 
 TICKS = 10
 UP, BROKEN, DONE = "#d5d8dc", "#e8a33d", "#555555"
-LOOK = """<style>
-.time-line { font-size: 12px; margin: .6rem 0; user-select: none; cursor: grab; }
-.lane { display: flex; align-items: center; border-bottom: 1px solid #eee; }
-.lane b { flex: 0 0 11rem; overflow: hidden; white-space: nowrap; text-overflow: ellipsis; }
-.lane div { position: relative; flex: 1; height: 1.4rem; overflow: hidden; }
-.lane i { position: absolute; top: 2px; bottom: 2px; overflow: hidden; white-space: nowrap;
-  left: calc((var(--at) - var(--from)) / var(--shown) * 100%); min-width: 3px; font-style: normal;
-  box-sizing: border-box; border-right: 1px solid white;
-  width: calc(var(--lasts) / var(--shown) * 100%); background: var(--colour); color: white; }
-.axis i { background: none; color: #555; width: auto; }
-</style>"""
-ZOOM = """<script>
-for (const lines of document.querySelectorAll(".time-line")) {
-  const all = Number(lines.dataset.lasts), track = lines.querySelector(".lane div");
-  let from = 0, shown = all, held = null;
-  const show = () => {
-    shown = Math.min(all, Math.max(0.001, shown));
-    from = Math.min(all - shown, Math.max(0, from));
-    lines.style.setProperty("--from", from);
-    lines.style.setProperty("--shown", shown);
-    lines.querySelectorAll(".axis i").forEach((tick, number, ticks) => {
-      const at = from + shown * number / ticks.length;
-      tick.style.setProperty("--at", at);
-      tick.textContent = at.toFixed(shown < 1 ? 4 : shown < 20 ? 2 : 0) + " s";
-    });
-  };
-  const share = (event) => {
-    const box = track.getBoundingClientRect();
-    return (event.clientX - box.left) / box.width;
-  };
-  lines.addEventListener("wheel", (event) => {
-    event.preventDefault();
-    const at = from + shown * share(event);
-    shown *= event.deltaY < 0 ? 0.8 : 1.25;
-    shown = Math.min(all, Math.max(0.001, shown));
-    from = at - shown * share(event);
-    show();
-  }, { passive: false });
-  lines.addEventListener("pointerdown", (event) => { held = from + shown * share(event); });
-  window.addEventListener("pointerup", () => { held = null; });
-  lines.addEventListener("pointermove", (event) => {
-    if (held !== null) { from = held - shown * share(event); show(); }
-  });
-  lines.addEventListener("dblclick", () => { from = 0; shown = all; show(); });
-  show();
-}
-</script>"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,20 +29,23 @@ class Bar:
     more: str = ""
     """What is told where the pointer rests."""
 
+    @property
+    def tooltip(self) -> str:
+        lasts = f" for {self.lasts_s:.3f} s" if self.lasts_s else ""
+        return f"{self.more} at {self.at_s:.3f} s{lasts}".strip()
+
 
 Lane = tuple[str, list[Bar]]
 
 
 def time_line(history: History) -> str:
     """The lanes of one run."""
-    ticks = [Bar(history.lasted_s * n / TICKS, 0.0, "", "") for n in range(TICKS)]
-    axis = "".join(_bar(tick, f"{tick.at_s:.0f} s") for tick in ticks)
-    lanes = "".join(_lane(name, bars) for name, bars in lanes_of(history))
-    return (
-        f'<div class="time-line" data-lasts="{history.lasted_s:.4f}"'
-        f' style="--from: 0; --shown: {history.lasted_s:.4f}">'
-        f'<div class="lane axis"><b></b><div>{axis}</div></div>'
-        f"{lanes}</div>"
+    ticks_s = [history.lasted_s * n / TICKS for n in range(TICKS)]
+    return render(
+        "scenarios/time_line.html",
+        duration_s=history.lasted_s,
+        ticks=[Bar(at_s, 0.0, "", f"{at_s:.0f} s") for at_s in ticks_s],
+        lanes=lanes_of(history),
     )
 
 
@@ -175,19 +131,3 @@ def _paused_s(history: History, attempt: Mapping[str, Any], end_s: float) -> flo
 
 def _seconds(one: Mapping[str, Any]) -> float:
     return float(one["seconds"] + one["stood_s"])
-
-
-def _lane(name: str, bars: Iterable[Bar]) -> str:
-    drawn = "".join(_bar(bar, bar.text) for bar in bars)
-    shown = html.escape(name)
-    return f'<div class="lane"><b title="{shown}">{shown}</b><div>{drawn}</div></div>'
-
-
-def _bar(bar: Bar, text: str) -> str:
-    place = f"--at: {bar.at_s:.4f}; --lasts: {bar.lasts_s:.4f}; --colour: {bar.colour}"
-    return f'<i style="{place}" title="{html.escape(_told(bar))}">{html.escape(text)}</i>'
-
-
-def _told(bar: Bar) -> str:
-    lasts = f" for {bar.lasts_s:.3f} s" if bar.lasts_s else ""
-    return f"{bar.more} at {bar.at_s:.3f} s{lasts}".strip()

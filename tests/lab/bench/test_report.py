@@ -1,5 +1,6 @@
 import re
 import xml.etree.ElementTree as xml
+from dataclasses import replace
 from html import escape
 from typing import Any
 
@@ -10,6 +11,7 @@ from lab.bench.migration.comparisons import BY_NAME
 from lab.bench.migration.goals import FORECASTS
 from lab.bench.moving import Measured
 from lab.bench.report import Machine, Section, Table, as_rich, brief, page, section_of, table_of
+from tests.support.parsed_html import MARKUP, ParsedHtml
 
 pytestmark = pytest.mark.usefixtures("_fonts")
 
@@ -117,3 +119,25 @@ def test_a_verdict_stands_out() -> None:
 
     assert '<td class="held">held</td>' in text
     assert '<td class="missed">missed by 3 ms</td>' in text
+
+
+def test_text_in_any_field_of_a_page_stays_text():
+    def page_with(text):
+        table = Table("", [text] * 3, [[text, f"held {text}", text], [text, text]], text)
+        section = Section(text, text, [table], [("<svg></svg>", text)], [text])
+        return ParsedHtml(page(text, Machine(text, (0, 0, 0)), text, [section]))
+
+    plain, marked_up = page_with("harmless"), page_with(MARKUP)
+
+    assert marked_up.structure == plain.structure
+    assert marked_up.count(MARKUP) == plain.count("harmless") == 18
+
+
+def test_case_name_in_a_plot_stays_text():
+    case = replace(BY_NAME["rounds"].cases[0], name=MARKUP)
+    section = section_of(Compared(BY_NAME["rounds"], 1 << 28, [Found(case, [a_run(1.0)])]))
+
+    parsed = ParsedHtml(page("t", MACHINE, "c", [section]))
+
+    assert not {"script", "u"} & {tag for tag, _ in parsed.structure}
+    assert parsed.count(MARKUP) > len(section.pictures)

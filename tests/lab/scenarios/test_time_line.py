@@ -1,8 +1,15 @@
+from dataclasses import replace
 from typing import Any
 
+from lab.bench.report import Machine
+from lab.scenarios.expectations import Judged, Verdict
 from lab.scenarios.history import Deed, History, Span
+from lab.scenarios.played import Played
+from lab.scenarios.report import report
+from lab.scenarios.script import parse
 from lab.scenarios.standing import Standing
 from lab.scenarios.time_line import lanes_of, time_line
+from tests.support.parsed_html import MARKUP, ParsedHtml
 
 
 def round_of(number: int, seconds: float) -> dict[str, Any]:
@@ -52,3 +59,24 @@ def test_words_of_others_are_no_html() -> None:
 
     assert "completed: &lt;b&gt;" in drawn
     assert "<b>:" not in drawn
+
+
+def test_text_from_a_scenario_stays_text_in_the_report():
+    def report_with(text):
+        history = replace(
+            HISTORY,
+            spans=tuple(replace(span, vm=text, node=text) for span in HISTORY.spans),
+            deeds=(Deed(5.0, f"migrate {text}"),),
+            events=({**JOINED, "node": text, "text": text}, {**ONLINE, "vm": text, "text": text}),
+            attempts=({**ATTEMPT, "vm": text, "reason": text},),
+        )
+        script = parse(f"# {text}\n0 vm a on node1\n")
+        judged = (Judged(text, Verdict.PASS, text),)
+        played = Played(text, script, "simulated", judged, history, "", 1.0)
+        return ParsedHtml(report(Machine("", (0, 0, 0)), text, [played]))
+
+    plain, marked_up = report_with("harmless"), report_with(MARKUP)
+
+    assert marked_up.structure == plain.structure
+    assert marked_up.count(MARKUP) == plain.count("harmless") > 10
+    assert [tag for tag, _ in plain.structure].count("script") == 1, "the zoom script"
