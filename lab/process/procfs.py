@@ -1,4 +1,10 @@
-"""Processes as the kernel shows them: who runs, in which of its lives, and whom it started."""
+"""Identify, signal and list processes, and read the machine's CPU times and memory size.
+
+psutil supplies what it can. It is imported inside functions because every `hvlab` command loads
+this module. The rest is read from /proc: psutil does not expose the boot id, control groups,
+scheduler delay or a process's start time in clock ticks. Its `create_time()` is no substitute for
+the start time in lab.json, because it shifts when the wall clock is set.
+"""
 
 import contextlib
 import os
@@ -34,28 +40,24 @@ class Stat:
 
 
 @dataclass(frozen=True, slots=True)
-class Ticks:
-    """Clock ticks of all processors since boot: those in which they worked, and those in which they
-    wanted to and the host of this machine ran something else (proc_stat(5)).
-    """
+class CpuTimes:
+    """Seconds since boot, summed over all CPUs: time spent working, and steal time."""
 
-    worked: int
-    stolen: int
+    busy_s: float
+    stolen_s: float
 
-    @classmethod
-    def of(cls, text: str) -> "Ticks":
-        """From what /proc/stat says."""
-        user, nice, system, _idle, _iowait, irq, softirq, steal = map(int, text.split()[1:9])
-        return cls(user + nice + system + irq + softirq, steal)
-
-    def stolen_since(self, before: "Ticks") -> float:
-        """Of the time that was wanted in between, the share that the host kept: 0 to 1."""
-        stolen = self.stolen - before.stolen
-        return stolen / max(1, stolen + self.worked - before.worked)
+    def stolen_since(self, before: "CpuTimes") -> float:
+        """Return steal time as a share of busy plus steal time since `before`, from 0 to 1."""
+        stolen_s = self.stolen_s - before.stolen_s
+        wanted_s = stolen_s + (self.busy_s - before.busy_s)
+        return stolen_s / wanted_s if wanted_s > 0 else 0.0
 
 
-def ticks() -> Ticks:
-    return Ticks.of(Path("/proc/stat").read_text(encoding="ascii"))
+def cpu_times() -> CpuTimes:
+    import psutil
+
+    now = psutil.cpu_times()
+    return CpuTimes(now.user + now.nice + now.system + now.irq + now.softirq, now.steal)
 
 
 def stat(pid: int) -> Stat | None:
@@ -88,7 +90,9 @@ def boot_id() -> str:
 
 
 def machine_memory_bytes() -> int:
-    return os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
+    import psutil
+
+    return psutil.virtual_memory().total
 
 
 def runs(process: Process) -> bool:
@@ -168,6 +172,6 @@ def _ancestors(pid: int, table: dict[int, Stat]) -> set[int]:
 
 
 def _all() -> Iterator[Stat]:
-    for folder in Path("/proc").iterdir():
-        if folder.name.isdecimal() and (entry := stat(int(folder.name))):
-            yield entry
+    import psutil
+
+    return filter(None, map(stat, psutil.pids()))

@@ -18,7 +18,7 @@ from lab.bench.qemu.driver import migrated
 from lab.bench.qemu.guests import Qemu
 from lab.bench.qemu.qmp import QemuMove
 from lab.errors import LabError
-from lab.process.procfs import ticks
+from lab.process.procfs import cpu_times
 from protocol.names import Fill
 
 SEED = 7
@@ -150,7 +150,7 @@ async def _measure(
     """What has worked before may fail once; it is told, and tried again."""
     for _ in range(2):
         try:
-            before = ticks()
+            before = cpu_times()
             if found.case.qemu is None:
                 run = await ground.migrated(found.case)
             elif yardstick is None:
@@ -158,7 +158,7 @@ async def _measure(
             else:
                 await ground.clear()
                 run = await yardstick.migrated(found.case)
-            found.runs.append(replace(run, stolen_share=ticks().stolen_since(before)))
+            found.runs.append(replace(run, stolen_share=cpu_times().stolen_since(before)))
             return
         except NotAvailable as error:
             found.failures.append(str(error))

@@ -13,6 +13,8 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
 
+import psutil
+
 from lab.bench import plots
 from lab.bench.figures import Spread, ratios, short
 from lab.bench.migration.comparisons import Case
@@ -125,8 +127,8 @@ def bind(lab: LabRecord, processor_of: dict[str, int]) -> None:
     for node, processor in processor_of.items():
         leader = lab.node(node).process
         for process in (leader, *family(leader)):
-            for thread in Path(f"/proc/{process.pid}/task").iterdir():
-                os.sched_setaffinity(int(thread.name), {processor})
+            for thread in psutil.Process(process.pid).threads():
+                os.sched_setaffinity(thread.id, {processor})
 
 
 @contextlib.contextmanager

@@ -3,17 +3,19 @@ import signal
 import subprocess
 from dataclasses import replace
 
+import psutil
+import pytest
+
 from lab.process.procfs import (
     Process,
-    Ticks,
     boot_id,
+    cpu_times,
     family,
     machine_memory_bytes,
     newest_pid,
     runs,
     send,
     stat,
-    ticks,
 )
 
 
@@ -28,13 +30,26 @@ def test_a_process_is_known_by_pid_and_start_time() -> None:
     assert not runs(replace(me(), start_time=me().start_time - 1))
 
 
-def test_what_the_host_took_is_a_share_of_what_was_wanted_and_not_of_idle_time() -> None:
-    before = Ticks.of("cpu  100 0 50 1000 7 0 10 40 0 0\ncpu0 1 2 3 4 5 6 7 8 9 10")
-    after = Ticks.of("cpu  120 1 55 9000 99 1 13 50 0 0\ncpu0 1 2 3 4 5 6 7 8 9 10")
+def test_start_time_is_field_22_of_proc_stat_as_stored_in_lab_json():
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as child:
+        field = subprocess.check_output(["cut", "-d", " ", "-f22", f"/proc/{child.pid}/stat"])
+        stored = Process(child.pid, int(field))
 
-    assert after.stolen_since(before) == 10 / (30 + 10)
+        assert runs(stored)
+        assert stored in family(me())
+        assert send(stored, signal.SIGKILL)
+        assert child.wait() == -signal.SIGKILL
+
+
+def test_steal_share_leaves_out_idle_time(tmp_path, monkeypatch):
+    assert cpu_times().busy_s > 0
+    monkeypatch.setattr(psutil, "PROCFS_PATH", str(tmp_path))
+    (tmp_path / "stat").write_text("cpu  100 0 50 1000 7 0 10 40 0 0\n")
+    before = cpu_times()
+    (tmp_path / "stat").write_text("cpu  120 1 55 9000 99 1 13 50 0 0\n")
+
+    assert cpu_times().stolen_since(before) == pytest.approx(10 / (30 + 10))
     assert before.stolen_since(before) == 0
-    assert ticks().worked > 0
 
 
 def test_a_signal_never_reaches_a_later_process_of_the_same_pid() -> None:
