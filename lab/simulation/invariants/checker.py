@@ -1,5 +1,6 @@
-"""What must be true in a simulated cluster after every event, whatever breaks: the promises of the
-design, section 5.
+"""Check the invariants of a simulated cluster after every event.
+
+docs/reference/invariants.md lists them by id, and docs/concepts/protocol.md explains why they hold.
 
 Everything is told as it happens, and only what changed is looked at. A guest that begins to run, or
 to run again, is judged at that very moment: two copies can overlap only if one begins while the
@@ -14,7 +15,7 @@ from coordinator.store.interface import Applied, Result, Row, Txn
 from lab.simulation.guest import SimWorker, wave_is_whole
 from lab.simulation.invariants.continuity import check_follows
 from lab.simulation.invariants.throttles import check_throttle
-from lab.simulation.invariants.votes import Ballots, Violation
+from lab.simulation.invariants.votes import Ballots, Violation, with_id
 from lab.simulation.steppers import Steppers
 from lab.simulation.store import MemoryStore, Writes
 from lab.simulation.world import World
@@ -43,7 +44,7 @@ class CheckedStore(MemoryStore):
         term = self.term
         result = super().apply_encoded(txn, writes)
         if isinstance(result, Applied) and txn.term != term:
-            raise Violation(f"term {txn.term} wrote while the store's term was {term}")
+            raise Violation("I8", f"term {txn.term} wrote while the store's term was {term}")
         return result
 
 
@@ -109,7 +110,7 @@ class Checker:
         assert row.value is not None
         term, leader = row.value["term"], row.value["leader"]
         if term in self._leaders or term < max(self._leaders, default=0):
-            raise Violation(f"{leader} took term {term} after {max(self._leaders)}")
+            raise Violation("I8", f"{leader} took term {term} after {max(self._leaders)}")
         self._leaders[term] = leader
 
     def _vm_written(self, vm: str, new: Value | None, decided: Iterable[Value | None]) -> None:
@@ -126,17 +127,17 @@ class Checker:
             self.on_move(f"{vm} is {owner}'s under epoch {new['epoch']}")
         life, epoch = new["owner_incarnation"], new["epoch"]
         if old is not None and epoch < old["epoch"]:
-            raise Violation(f"the epoch of {vm} went from {old['epoch']} back to {epoch}")
+            raise Violation("I2", f"the epoch of {vm} went from {old['epoch']} back to {epoch}")
         if life is None:
             return
         if self._owners.setdefault((vm, epoch), life) != life:
             raise Violation(
-                f"epoch {epoch} of {vm} was {self._owners[vm, epoch]}'s and is {life}'s"
+                "I2", f"epoch {epoch} of {vm} was {self._owners[vm, epoch]}'s and is {life}'s"
             )
         if old is None or (old["owner_incarnation"] == life and old["live"] == new["live"]):
             return
         if new["live"] and not self.is_member(life):
-            raise Violation(f"{vm} was given to {life}, which is in no view that holds")
+            raise Violation("I20", f"{vm} was given to {life}, which is in no view that holds")
         if old["live"] and old["owner_incarnation"] != life:
             committed = any(
                 value is not None
@@ -147,13 +148,13 @@ class Checker:
             )
             if not committed and self.is_member(old["owner_incarnation"]):
                 raise Violation(
-                    f"{vm} was taken from {old['owner_incarnation']}, which still has it"
+                    "I20", f"{vm} was taken from {old['owner_incarnation']}, which still has it"
                 )
 
     def _deleted(self, vm: str) -> None:
         old = self.vms.pop(vm, None)
         if old is not None and old["live"]:
-            raise Violation(f"{vm} was deleted while {old['owner_incarnation']} had it")
+            raise Violation("I20", f"{vm} was deleted while {old['owner_incarnation']} had it")
         self._ran_last.pop(VmName(vm), None)
         self._owners = {key: life for key, life in self._owners.items() if key[0] != vm}
 
@@ -161,7 +162,9 @@ class Checker:
         old = self.attempts.get(number)
         self.attempts[number] = new
         if old is not None and old["decision"] not in ("open", new["decision"]):
-            raise Violation(f"attempt {number} was {old['decision']} and is {new['decision']}")
+            raise Violation(
+                "I9", f"attempt {number} was {old['decision']} and is {new['decision']}"
+            )
         if new["decision"] != "open" and (old is None or old["decision"] == "open"):
             self.on_move(f"attempt {number} is {new['decision']}")
         if new["decision"] == "committed" and (old is None or old["decision"] == "open"):
@@ -170,7 +173,7 @@ class Checker:
             for node in (new["source"], new["target"]):
                 if self._busy.setdefault(node, number) != number:
                     raise Violation(
-                        f"{node} takes part in attempts {self._busy[node]} and {number}"
+                        "I12", f"{node} takes part in attempts {self._busy[node]} and {number}"
                     )
             self.on_open(AttemptId(number))
         elif new["ended_at"] is not None:
@@ -184,7 +187,7 @@ class Checker:
         if source is None or source.incarnation != row["source_incarnation"]:
             return
         if source.is_running() or (source.alive and not source.holds & Hold.ATTEMPT):
-            raise Violation(f"attempt {number} was committed while the guest was not paused")
+            raise Violation("I21", f"attempt {number} was committed while the guest was not paused")
 
     def _view_written(self, new: Value | None) -> None:
         old, self.view = self.view, new
@@ -192,10 +195,10 @@ class Checker:
             self._views.clear()
             return
         if old is not None and (new["number"], new["term"]) < (old["number"], old["term"]):
-            raise Violation(f"view {old['number']} was followed by view {new['number']}")
+            raise Violation("I18", f"view {old['number']} was followed by view {new['number']}")
         content = (new["members"], new["votes"])
         if self._views.setdefault(new["number"], content) != content:
-            raise Violation(f"there are two views {new['number']}")
+            raise Violation("I18", f"there are two views {new['number']}")
         if new["held"]:
             if old is None or not old["held"] or old["number"] != new["number"]:
                 before = None if old is None else old["held_view"]
@@ -210,15 +213,17 @@ class Checker:
                 left_s = machine.clock.in_world(agent.lease.end_s) - self.world.now
                 if left_s > 0:
                     raise Violation(
+                        "I19",
                         f"view {view['number']} holds without {agent.incarnation},"
-                        f" which may run guests for {left_s:.3f} s more"
+                        f" which may run guests for {left_s:.3f} s more",
                     )
         for copies in self._copies.values():
             for worker in copies:
                 if worker.is_running() and not self.is_member(worker.incarnation):
                     raise Violation(
+                        "I19",
                         f"view {view['number']} holds without {worker.incarnation},"
-                        f" where {worker.vm} runs"
+                        f" where {worker.vm} runs",
                     )
 
     def is_member(self, incarnation: str) -> bool:
@@ -237,7 +242,7 @@ class Checker:
 
     def guest_paused(self, worker: SimWorker) -> None:
         if not wave_is_whole(worker.memory):
-            raise Violation(f"the wave of {worker.vm} is torn on {worker.incarnation}")
+            raise Violation("I5", f"the wave of {worker.vm} is torn on {worker.incarnation}")
 
     def source_sent_all(self, attempt: AttemptId, worker: SimWorker) -> None:
         """From here on the source's pages are what the target's have to be."""
@@ -251,12 +256,13 @@ class Checker:
             if other is not worker and other.might_run():
                 what = "runs" if other.is_running() else "may still run"
                 raise Violation(
+                    "I1" if other.is_running() else "I17",
                     f"{vm} begins on {worker.incarnation} (epoch {worker.epoch})"
-                    f" and {what} on {other.incarnation} (epoch {other.epoch})"
+                    f" and {what} on {other.incarnation} (epoch {other.epoch})",
                 )
         self._has_right_to_run(worker)
         if not wave_is_whole(worker.memory):
-            raise Violation(f"the wave of {vm} is torn on {worker.incarnation}")
+            raise Violation("I5", f"the wave of {vm} is torn on {worker.incarnation}")
         last = self._ran_last.get(vm)
         if last is not None and last is not worker:
             check_follows(worker, last, self.sources)
@@ -269,17 +275,20 @@ class Checker:
         vm, life = worker.vm, worker.incarnation
         row = self.vms.get(vm)
         if row is None:
-            raise Violation(f"{vm} runs on {life}, and there is no such VM")
+            raise Violation("I20", f"{vm} runs on {life}, and there is no such VM")
         if row["owner_incarnation"] != life or worker.epoch > row["epoch"] or not row["live"]:
             raise Violation(
+                "I2",
                 f"{vm} runs on {life} under epoch {worker.epoch}, and is"
-                f" {row['owner_incarnation']}'s under epoch {row['epoch']}"
+                f" {row['owner_incarnation']}'s under epoch {row['epoch']}",
             )
         if row.get("spec", {}).get("saved") is not None:
-            raise Violation(f"{vm} runs on {life}, and its saved state could be used again")
+            raise Violation("I32", f"{vm} runs on {life}, and its saved state could be used again")
         attempt = self._consents.get((vm, life))
         if attempt is not None and self.attempts[attempt]["decision"] == "open":
-            raise Violation(f"{vm} runs on {life}, which has consented to open attempt {attempt}")
+            raise Violation(
+                "I21", f"{vm} runs on {life}, which has consented to open attempt {attempt}"
+            )
 
     # ---- words
 
@@ -294,11 +303,13 @@ class Checker:
             case VmStopped(vm=vm, epoch=epoch):
                 for worker in self._copies.get(vm, ()):
                     if worker.incarnation == incarnation and worker.alive and worker.epoch <= epoch:
-                        raise Violation(f"{incarnation} says that {vm} is stopped, and it is not")
+                        raise Violation(
+                            "I20", f"{incarnation} says that {vm} is stopped, and it is not"
+                        )
 
     def coordinator_says(self, name: str, message: ToAgent) -> None:
         if not isinstance(message, TurnedAway) and self._leaders.get(message.term) != name:
-            raise Violation(f"{name} speaks for term {message.term}, which was never its own")
+            raise Violation("I8", f"{name} speaks for term {message.term}, which was never its own")
         if isinstance(message, Decided):
             self._is_decided(message.attempt, message.decision, name)
 
@@ -306,13 +317,18 @@ class Checker:
         row = self.attempts.get(attempt)
         known = "unknown" if row is None else row["decision"]
         if known != decision.value:
-            raise Violation(f"{who} says that attempt {attempt} is {decision.value}: it is {known}")
+            raise Violation(
+                "I9", f"{who} says that attempt {attempt} is {decision.value}: it is {known}"
+            )
 
     def persisted(self, node: NodeName, old: NodeRecord, new: NodeRecord) -> None:
         if new.cluster is None and self._truth.get(f"node/{node}").value is None:
             return  # it was evicted, and forgets all
         if new.highest_term < old.highest_term or new.view < old.view:
-            raise Violation(f"{node} has seen term and view go back: {old} -> {new}")
+            raise Violation(
+                "I8" if new.highest_term < old.highest_term else "I18",
+                f"{node} has seen term and view go back: {old} -> {new}",
+            )
         self.ballots.persisted(node, old, new)
 
     # ---- looking
@@ -338,7 +354,11 @@ class Checker:
 
     def complaints(self) -> list[str]:
         """What is not yet as it should be once nothing has failed for a while."""
-        return [*self._vm_complaints(), *self._attempt_complaints(), *self._view_complaints()]
+        return [
+            *(with_id("L6", text) for text in self._vm_complaints()),
+            *(with_id("L4", text) for text in self._attempt_complaints()),
+            *(with_id("L6", text) for text in self._view_complaints()),
+        ]
 
     def _vm_complaints(self) -> Iterable[str]:
         for vm, row in sorted(self.vms.items()):

@@ -50,11 +50,13 @@ class StorageChecks:
             return
         old, self.disks[disk] = self.disks.get(disk), new
         if old is not None and new["epoch"] < old["epoch"]:
-            raise Violation(f"the epoch of {disk} went from {old['epoch']} to {new['epoch']}")
+            raise Violation(
+                "I11", f"the epoch of {disk} went from {old['epoch']} to {new['epoch']}"
+            )
         life, epoch = new["owner_incarnation"], new["epoch"]
         if life is not None and self._owners.setdefault((disk, epoch), life) != life:
             raise Violation(
-                f"epoch {epoch} of {disk} was {self._owners[disk, epoch]}'s and is {life}'s"
+                "I11", f"epoch {epoch} of {disk} was {self._owners[disk, epoch]}'s and is {life}'s"
             )
 
     def serves(self, disk: DiskId, life: str, epoch: int) -> None:
@@ -66,12 +68,15 @@ class StorageChecks:
         if not self.has_key(disk, life):
             return
         if row is None or row["owner_incarnation"] != life or row["epoch"] != epoch:
-            raise Violation(f"{life} serves {disk} under epoch {epoch}, and the row says {row}")
+            raise Violation(
+                "I11", f"{life} serves {disk} under epoch {epoch}, and the row says {row}"
+            )
         for other, older in self._serving.get(disk, {}).items():
             if other != life and self.has_key(disk, other):
                 raise Violation(
+                    "I11",
                     f"{life} serves {disk} under epoch {epoch}, and {other}, which did so under"
-                    f" epoch {older}, can still write"
+                    f" epoch {older}, can still write",
                 )
         self._serving[disk] = {life: epoch}
 
@@ -87,32 +92,38 @@ class StorageChecks:
                 row = self.disks.get(disk)
                 if row is not None and epoch < row["epoch"]:
                     raise Violation(
+                        "I3",
                         f"{disk} took a write of {life} under epoch {epoch}, after epoch"
-                        f" {row['epoch']} was {row['owner_incarnation']}'s"
+                        f" {row['epoch']} was {row['owner_incarnation']}'s",
                     )
             case ("file", vm, epoch, life):
                 self._file_written(str(vm), epoch, str(life), write)
             case _:
-                raise Violation(f"nobody knows whose write {write.lba} of {write.disk} is")
+                raise Violation("I3", f"nobody knows whose write {write.lba} of {write.disk} is")
 
     def _file_written(self, vm: str, epoch: int, life: str, write: Accepted) -> None:
         row = self._vms.get(vm)
         if row is None:
-            raise Violation(f"the disk took a write of {vm}, which is not there any more")
+            raise Violation("I3", f"the disk took a write of {vm}, which is not there any more")
         # An aborted attempt raises the epoch of a VM that goes on where it was, with its writes.
         since = self._began.get(vm, 0)
         if life != row["owner_incarnation"] or not since <= epoch <= row["epoch"]:
             raise Violation(
+                "I3",
                 f"the disk took a write of {vm} from {life} under epoch {epoch}, and it is"
-                f" {row['owner_incarnation']}'s under epoch {row['epoch']}"
+                f" {row['owner_incarnation']}'s under epoch {row['epoch']}",
             )
         block, known = (write.lba - FIRST_FILE_LBA) % FILE_BLOCKS, self.entries.get(vm, 0)
         for at, piece in enumerate(write.data, start=block):
             if at == HEAD_BLOCK:
                 if head_entries(piece) < known:
-                    raise Violation(f"the head of {vm} goes back: {piece[:8]!r} after {known}")
+                    raise Violation(
+                        "I4", f"the head of {vm} goes back: {piece[:8]!r} after {known}"
+                    )
             elif at - FIRST_BLOCK < known and piece != entry_block(vm, at - FIRST_BLOCK):
-                raise Violation(f"entry {at - FIRST_BLOCK} of {vm} was overwritten: {piece[:16]!r}")
+                raise Violation(
+                    "I4", f"entry {at - FIRST_BLOCK} of {vm} was overwritten: {piece[:16]!r}"
+                )
 
     # ---- guests (I4)
 
@@ -122,7 +133,9 @@ class StorageChecks:
         if epoch < self._began.get(vm, 0) and entries <= known:
             return
         if entries != known + 1:
-            raise Violation(f"{vm} counts entry {entries} after {known}: they are not contiguous")
+            raise Violation(
+                "I4", f"{vm} counts entry {entries} after {known}: they are not contiguous"
+            )
         self.entries[vm] = entries
         self.acks += 1
 
@@ -135,12 +148,14 @@ class StorageChecks:
             return
         self._began[vm] = epoch
         if len(found) < known:
-            raise Violation(f"{vm} finds {len(found)} entries, and had counted {known}")
+            raise Violation("I4", f"{vm} finds {len(found)} entries, and had counted {known}")
         if len(found) > known + 1:
-            raise Violation(f"{vm} finds {len(found)} entries, and can have written {known + 1}")
+            raise Violation(
+                "I4", f"{vm} finds {len(found)} entries, and can have written {known + 1}"
+            )
         for number, block in enumerate(found):
             if block != entry_block(vm, number):
-                raise Violation(f"{vm} finds {block[:16]!r} as its entry {number}")
+                raise Violation("I4", f"{vm} finds {block[:16]!r} as its entry {number}")
         self.entries[vm] = len(found)
 
     def handed_over(self, vm: str, ram: int, disk: int) -> None:
@@ -148,7 +163,7 @@ class StorageChecks:
         if not ram == disk == self.entries.get(vm, 0):
             known = self.entries.get(vm, 0)
             raise Violation(
-                f"{vm} moves with {ram} entries in RAM, {disk} on disk, {known} counted"
+                "I4", f"{vm} moves with {ram} entries in RAM, {disk} on disk, {known} counted"
             )
 
     # ---- the end
@@ -158,7 +173,7 @@ class StorageChecks:
         for vm, count in sorted(self.entries.items()):
             for number in range(count):
                 if self._stable(vm, FIRST_BLOCK + number) != entry_block(vm, number):
-                    raise Violation(f"entry {number} of {vm} was acknowledged and is lost")
+                    raise Violation("I4", f"entry {number} of {vm} was acknowledged and is lost")
 
     def _stable(self, vm: str, block: int) -> bytes | None:
         for kept in self.san.media.values():

@@ -15,6 +15,7 @@ def check_throttle(
         row = vms.get(worker.vm)
         if worker.throttle and worker.is_running() and row and row["attempt"] in (None, attempt):
             raise Violation(
+                "I10",
                 f"attempt {attempt} is over, and {worker.vm} loses {worker.throttle:g} of its time"
-                f" on {worker.incarnation}"
+                f" on {worker.incarnation}",
             )

@@ -19,8 +19,20 @@ if TYPE_CHECKING:
 Value = Mapping[str, Any]
 
 
+def with_id(invariant: str, text: str) -> str:
+    """Append the id that an invariant has in docs/reference/invariants.md to a message."""
+    return f"{text} ({invariant})"
+
+
 class Violation(AssertionError):
-    """A promise was broken; the sentence says which."""
+    """An invariant was violated. `invariant` is its id in docs/reference/invariants.md."""
+
+    def __init__(self, invariant: str, text: str) -> None:
+        super().__init__(invariant, text)
+        self.invariant, self.text = invariant, text
+
+    def __str__(self) -> str:
+        return with_id(self.invariant, self.text)
 
 
 class Ballots:
@@ -55,8 +67,9 @@ class Ballots:
         """A node says that it lives by a view, which its disk has to say, too."""
         if disk.view < message.view:
             raise Violation(
+                "I22",
                 f"{message.incarnation} acknowledges view {message.view},"
-                f" and its disk knows {disk.view}"
+                f" and its disk knows {disk.view}",
             )
         index = 0 if disk.votes is None else disk.votes.index
         self._acked[message.view].setdefault(message.incarnation, index)
@@ -67,7 +80,9 @@ class Ballots:
         before = 0 if old.votes is None else old.votes.index
         after = 0 if new.votes is None else new.votes.index
         if after < before:
-            raise Violation(f"{node} knew vote configuration {before} and goes back to {after}")
+            raise Violation(
+                "I18", f"{node} knew vote configuration {before} and goes back to {after}"
+            )
 
     # ---- the count
 
@@ -104,12 +119,13 @@ class Ballots:
                 have += config["witness_votes"]
         if 2 * have <= total:
             raise Violation(
+                "I7",
                 f"view {number} holds with {have} of {total} votes of configuration"
-                f" {config['index']}, those of {sorted(voters) or 'nobody'}"
+                f" {config['index']}, those of {sorted(voters) or 'nobody'}",
             )
         kept = self._acked[number].values()
         if config is view["votes"] and min(kept, default=config["index"]) < config["index"]:
-            raise Violation(f"somebody acknowledged view {number} without keeping its votes")
+            raise Violation("I22", f"somebody acknowledged view {number} without keeping its votes")
 
     def _witness_acked(self, path: str, number: int, lives: Iterable[Incarnation]) -> bool:
         """A member has written this view to this very witness, and then said so."""

@@ -121,7 +121,7 @@ def test_a_second_copy_is_seen_when_it_begins() -> None:
     ground.worker("a-1", 1).look()
     second = ground.worker("a-1", 1)
 
-    with pytest.raises(Violation, match="vm1 begins on a-1"):
+    with pytest.raises(Violation, match=r"vm1 begins on a-1.* \(I1\)$"):
         second.look()
 
 
@@ -153,7 +153,7 @@ def test_a_view_that_holds_while_the_one_left_out_runs_is_seen() -> None:
     ground.owner("a-1", 1)
     ground.worker("a-1", 1).look()
 
-    with pytest.raises(Violation, match="view 2 holds without a-1"):
+    with pytest.raises(Violation, match=r"view 2 holds without a-1.* \(I19\)$"):
         ground.view(2, "b-1")
 
 
@@ -166,7 +166,7 @@ def test_an_epoch_has_one_owner_and_never_goes_back() -> None:
 
     ground = Ground()
     ground.owner("a-1", 3, live=False)
-    with pytest.raises(Violation, match="went from 3 back to 2"):
+    with pytest.raises(Violation, match=r"went from 3 back to 2 \(I2\)$"):
         ground.owner("a-1", 2, live=False)
 
 
@@ -183,14 +183,14 @@ def test_an_attempt_is_decided_once() -> None:
     ground = Ground()
     ground.write(attempt_1=attempt("aborted"))
 
-    with pytest.raises(Violation, match="was aborted and is committed"):
+    with pytest.raises(Violation, match=r"was aborted and is committed \(I9\)$"):
         ground.write(attempt_1=attempt("committed"))
 
 
 def test_a_node_takes_part_in_one_attempt_at_a_time() -> None:
     ground = Ground()
     ground.write(attempt_1=attempt("open"))
-    with pytest.raises(Violation, match="attempts 1 and 2"):
+    with pytest.raises(Violation, match=r"attempts 1 and 2 \(I12\)$"):
         ground.write(attempt_2=attempt("open"))
 
     ground = Ground()
@@ -212,7 +212,7 @@ def test_a_node_that_forgets_a_term_is_seen() -> None:
     ground = Ground()
     old, new = NodeRecord(HOME, highest_term=Term(3)), NodeRecord(HOME, highest_term=Term(2))
 
-    with pytest.raises(Violation, match="go back"):
+    with pytest.raises(Violation, match=r"go back.* \(I8\)$"):
         ground.checker.persisted(NodeName("a"), old, new)
 
 
