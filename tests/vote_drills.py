@@ -101,7 +101,7 @@ def grace_time_is_over() -> SimCluster:
     cluster.run(5.0 + 10.0 + 5.0)
     left = [worker.vm for worker in cluster.machines[ONE].workers]
     if left:
-        raise Violation(f"{left} are on node1 when the grace time is over")
+        raise Violation("L9", f"{left} are on node1 when the grace time is over")
     cut.end()
     all_is_well(cluster)
     return cluster

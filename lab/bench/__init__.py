@@ -1,4 +1,4 @@
-"""What `make bench` measures: A beside B in turns, or beside what the design allows; never a figure
+"""What `make bench` measures: A beside B in turns, or beside a calculated bound; never a figure
 by itself.
 """
 

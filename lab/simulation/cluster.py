@@ -267,7 +267,7 @@ class SimCluster:
             return message
         arrives = decode(encode(message))
         if arrives != message:
-            raise Violation(f"what was sent is not what arrives: {message} and {arrives}")
+            raise Violation("I31", f"what was sent is not what arrives: {message} and {arrives}")
         return arrives
 
     def dial(self, agent: SimAgent, nth: int) -> None:

@@ -120,7 +120,7 @@ class SimMachine:
         has = self.config.processor
         if given and (given.maker is not has.maker or {*given.features} - {*has.features}):
             raise Violation(
-                f"a guest that was given a {given.name} came to {self.node}, {has.name}"
+                "I30", f"a guest that was given a {given.name} came to {self.node}, {has.name}"
             )
 
     def new_worker(self, agent: "SimAgent", order: actions.CreateVm | actions.Reserve) -> SimWorker:

@@ -68,7 +68,7 @@ def _written(
     if agent.vms.worker(action.vm) is not worker:
         return  # it was ended meanwhile, and its file was never whole
     if tuple(worker.pages) != pages:
-        raise Violation(f"{action.vm} ran on {worker.incarnation} while it was being saved")
+        raise Violation("I32", f"{action.vm} ran on {worker.incarnation} while it was being saved")
     if fails:
         return agent.feed(StateNotWritten(action.vm, "there is no room for it"))
     ledger, spec = agent.vms.ledger(action.vm), worker.spec

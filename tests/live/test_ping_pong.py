@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from lab.chaos_storage.disks import entries_on
-from lab.chaos_storage.evidence import EntryFound
+from lab.chaos.storage.disks import entries_on
+from lab.chaos.storage.evidence import EntryFound
 from lab.cluster import Cluster, running
 from lab.home import Home
 from lab.polling import until

@@ -7,7 +7,7 @@ import pytest
 
 from lab.chaos.labs import recorded
 from lab.chaos.live import Judge
-from lab.chaos_storage.disks import entries_on
+from lab.chaos.storage.disks import entries_on
 from lab.checker.blocks import reads_find_the_last_write
 from lab.checker.record import Access, Record
 from lab.cluster import Cluster, running

@@ -1,5 +1,6 @@
-"""How long VMs are gone when their node dies, for each quorum mode, held against the design's sum.
+"""Measure how long VMs are down after their node dies, for each quorum mode.
 
+The times are compared with the bounds in docs/concepts/protocol.md, "How long a failover takes".
 An agent is killed with SIGKILL. What then happened is read from what no agent says: the event log,
 and the shared memory of the VMs' workers, old and new, all on this machine's CLOCK_BOOTTIME.
 """
@@ -68,7 +69,7 @@ class Failover:
 
     @property
     def trouble(self) -> str | None:
-        """Why this is not as the design wants it; None if it is."""
+        """Why this failover was incorrect or exceeded its bound; None if it did neither."""
         view_s = until_view_s(self.case, TIMING)
         running_s = until_running_s(self.case, TIMING, self.vms)
         if self.wrong:
@@ -299,7 +300,7 @@ async def _tidy(cluster: Cluster, names: Sequence[str], node: str) -> None:
 
 
 def rows(found: Sequence[Failover]) -> Iterator[tuple[str, ...]]:
-    """For each case and number of VMs: the medians with their spread, and the design's sums."""
+    """For each case and number of VMs: the medians with their spread, and the bounds."""
     order = sorted(found, key=lambda one: (str(one.case), one.vms))
     for (case, vms), group in itertools.groupby(order, key=lambda one: (one.case, one.vms)):
         same = list(group)

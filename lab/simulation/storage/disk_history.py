@@ -84,4 +84,4 @@ class DiskHistory:
         """Violation if a read found what no order of all writes explains (I4)."""
         with contextlib.suppress(Unjudged):  # as where no guest has a disk
             for wrong in reads_find_the_last_write(Record(self.lines())):
-                raise Violation(wrong.text)
+                raise Violation("I4", wrong.text)
