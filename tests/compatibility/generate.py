@@ -1,0 +1,111 @@
+"""Write `pinned/` and `files.tar.xz`. Run this on the released commit only: see README.md."""
+
+import io
+import json
+import re
+import shutil
+import tarfile
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from tests.compatibility import wire
+from tests.compatibility.live.batch import batch
+from tests.compatibility.live.modules import WITH_HELP, help_lines
+from tests.compatibility.live.tours import NETWORKS, TOURS, up
+from tests.compatibility.pins import ARCHIVE, PINNED
+from tests.compatibility.surfaces import SURFACES
+
+WORK = Path("/tmp/hvlab-fixtures/work")
+FILES = WORK / "files"
+SKIPPED = ("*.log", "*.lock", "*.sock", "*.html")
+UNSTABLE = re.compile(
+    r"^(?!openapi).*: .*\.(steps\.S|explained\.|predicted\.|(causes|routes)\[\]\.)"
+    r"|^(lab|shell): --json"
+)
+"""Keys that a slow machine may leave out, and a flag that only an example mentions."""
+
+WITNESS_LAB = f"""\
+name: witness
+{NETWORKS}\
+nodes: {{node1: {{memory: 1GiB}}, node2: {{memory: 1GiB}}}}
+quorum: {{witness: {{disk: quorum1}}}}
+"""
+
+
+def write(name, lines):
+    text = "".join(f"{line}\n" for line in sorted(set(lines)) if not UNSTABLE.search(line))
+    (PINNED / f"{name}.txt").write_text(text, encoding="utf-8")
+
+
+def copy_lab(cli, folder, files):
+    """Kill every program of the lab that runs in `folder`, and copy what is left on disk."""
+    for lab in (folder / "home/labs").glob("*"):
+        record = json.loads((lab / "lab.json").read_text())
+        for program in (*record["coordinators"], *record["nodes"], *record["sans"]):
+            cli.run(f"fault kill {program['name']}")
+        copy = files / "labs" / lab.name
+        shutil.copytree(lab, copy, ignore=shutil.ignore_patterns(*SKIPPED))
+        # The boot id would identify the machine, and would make the old pids look current on it.
+        text = (copy / "lab.json").read_text()
+        (copy / "lab.json").write_text(text.replace(record["boot_id"], "0" * 32))
+
+
+def run_tour(name):
+    """Run a tour twice: copy the first lab, and pin the lines that both runs have seen."""
+    tour, finish = TOURS[name]
+    first, second = WORK / name, WORK / f"{name}-again"
+    first.mkdir()
+    second.mkdir()
+    with batch(first) as cli:
+        tour(cli, first)
+        seen_first = set(cli.seen)
+        copy_lab(cli, first, FILES)
+    with batch(second) as cli:
+        tour(cli, second)
+        unstable = seen_first ^ cli.seen
+        finish(cli)
+    write(f"live-{name}", cli.seen - unstable)
+    for line in sorted(unstable):
+        print("depends on timing, not pinned:", line)
+
+
+def copy_witness_folder():
+    """Without a SAN a disk witness is a folder. It takes an even number of nodes to use it."""
+    folder = WORK / "witness"
+    folder.mkdir()
+    with batch(folder) as cli:
+        witness = Path(up(cli, folder, WITNESS_LAB)["state_dir"]) / "witness/quorum1"
+        cli.until("status", lambda _: all(any(witness.glob(x)) for x in ("record-*", "copy-*")))
+        cli.run("fault kill node1")
+        cli.run("fault kill node2")
+        shutil.copytree(witness, FILES / "witness")
+
+
+def pack_files():
+    shutil.copytree(WORK / "with-san/exports", FILES / "exports")
+    shutil.copy(WORK / "without-san/backup.sqlite", FILES)
+    shutil.copy(WORK / "without-lab/played.jsonl", FILES / "record.jsonl")
+    with tarfile.open(ARCHIVE, "w:xz") as archive:
+        for path in sorted(one for one in FILES.rglob("*") if one.is_file()):
+            member = tarfile.TarInfo(str(path.relative_to(FILES)))  # no owner and no time
+            member.size = path.stat().st_size
+            archive.addfile(member, io.BytesIO(path.read_bytes()))
+
+
+def pin_static():
+    for name, lines in SURFACES.items():
+        write(name, lines())
+    messages = wire.sample_lines()
+    write("wire-messages", messages)
+    write("wire-fields", (" ".join([at, *one]) for at, one in wire.field_names(messages).items()))
+    write("modules", (line for command in WITH_HELP for line in help_lines(command, WORK)))
+
+
+if __name__ == "__main__":
+    FILES.mkdir(parents=True)
+    with ThreadPoolExecutor() as pool:
+        tours = pool.map(run_tour, TOURS)
+        pin_static()
+        list(tours)
+    copy_witness_folder()
+    pack_files()

@@ -1,0 +1,99 @@
+"""Run `hvlab` commands with `--json` in one process, and note the keys of their output."""
+
+import contextlib
+import json
+import os
+import shlex
+import subprocess
+import sys
+import time
+
+from tests.compatibility.pins import ROOT, key_paths
+
+TIMEOUT_S = 60.0
+NOT_YET = {
+    "cluster-busy",
+    "disk-busy",
+    "files-remain",
+    "no-leader",
+    "no-quorum",
+    "node-busy",
+    "view-pending",
+    "vm-busy",
+    "volume-offline",
+}
+GROUPS = "vm node quorum cluster group resource network disk csv fault topology"
+
+
+def environment(folder):
+    """The environment of a command that uses this checkout and keeps its labs in `folder`."""
+    inherited = {key: value for key, value in os.environ.items() if not key.startswith("HVLAB_")}
+    return {**inherited, "PYTHONPATH": str(ROOT), "HVLAB_HOME": str(folder / "home")}
+
+
+class Batch:
+    """A running `hvlab batch --json`. `seen` collects the lines to compare with the pinned ones."""
+
+    def __init__(self, process):
+        self._process = process
+        self.seen = set()
+
+    def ask(self, line):
+        """Return the exit code and the output of a command."""
+        self._process.stdin.write(f"{line}\n")
+        self._process.stdin.flush()
+        reply = json.loads(self._process.stdout.readline())
+        return reply["exit"], reply["answer"]
+
+    def note(self, label, data):
+        self.seen.update(f"{label}: {path}" for path in key_paths(data))
+
+    def run(self, line, label=None):
+        """Run a command that must succeed, and note its keys under `label` or its name.
+
+        A refusal that only means "not yet" is retried.
+        """
+        deadline = time.monotonic() + TIMEOUT_S
+        while True:
+            code, answer = self.ask(line)
+            if code == 0:
+                self.note(label or _command_of(line), answer)
+                return answer
+            error = answer.get("error", {}) if isinstance(answer, dict) else {}
+            assert error.get("code") in NOT_YET, (line, code, answer)
+            assert time.monotonic() < deadline, (line, code, answer)
+
+    def until(self, line, condition):
+        """Repeat a command until its output meets the condition; note the keys of that output."""
+        deadline = time.monotonic() + TIMEOUT_S
+        while True:
+            code, answer = self.ask(line)
+            if code == 0 and condition(answer):
+                self.note(_command_of(line), answer)
+                return answer
+            assert time.monotonic() < deadline, (line, code, answer)
+
+    def fails(self, line):
+        """Run a command that must fail, and note its exit code and error code."""
+        code, answer = self.ask(line)
+        self.note("any error", answer)
+        self.seen.add(f"{line}: exits with {code} and {answer['error']['code']}")
+
+
+def _command_of(line):
+    words = shlex.split(line)
+    return " ".join(words[: 2 if words[0] in GROUPS.split() else 1])
+
+
+@contextlib.contextmanager
+def batch(folder):
+    """Start a batch in `folder`. The labs that it starts end with it."""
+    with subprocess.Popen(
+        [sys.executable, "-m", "lab", "batch", "--json"],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        text=True,
+        cwd=folder,
+        env=environment(folder),
+    ) as process:
+        yield Batch(process)

@@ -1,0 +1,279 @@
+"""Tours through the commands of `hvlab`. Each notes the JSON keys and codes that it sees."""
+
+import json
+import urllib.request
+
+from prometheus_client.parser import text_string_to_metric_families
+
+from tests.compatibility.surfaces import openapi_lines
+
+NETWORKS = """\
+timing: {delay: 500ms, threshold: 10}
+networks:
+  management: {subnet: 10.0.1.0/24, gateway: true}
+  csv: {subnet: 10.0.2.0/24, metric: 900}
+"""
+WITH_SAN = f"""\
+name: san
+{NETWORKS}\
+  storage: {{subnet: 10.0.8.0/24, role: None}}
+nodes:
+  node1: {{memory: 1GiB}}
+  node2: {{memory: 1GiB}}
+quorum: {{witness: {{disk: quorum1}}}}
+san:
+  luns:
+    - {{name: data1, size: 64MiB, use: volume}}
+    - {{name: data2, size: 64MiB, use: volume}}
+    - {{name: data3, size: 64MiB}}
+    - {{name: quorum1, size: 16MiB}}
+"""
+WITHOUT_SAN = f"""\
+name: plain
+{NETWORKS}\
+nodes:
+  node1: {{memory: 1GiB, switches: [external]}}
+  node2: {{memory: 1GiB, switches: [external]}}
+  node3: {{memory: 1GiB, switches: [external]}}
+quorum: {{witness: {{disk: quorum1}}}}
+"""
+SMALL = "--memory 1MiB --fill zero"
+SCENARIO = """\
+with volumes 1 mode NodeAndDiskMajority nodes 2
+1 vm a on node1
+10 migrate a to node2
+expect attempt 1 completed
+"""
+
+
+def get(url):
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    return opener.open(url, timeout=60)
+
+
+def up(cli, folder, topology, options=""):
+    (folder / "topology.yaml").write_text(topology)
+    return cli.run(f"up topology.yaml {options}")
+
+
+def run_all(cli, lines):
+    for line in lines.strip().splitlines():
+        cli.run(line.strip())
+
+
+def without_lab(cli, folder):
+    """Commands that need no lab."""
+    run_all(cli, "topology list\ntopology show san-two-nodes\ntopology processors\nfault --list")
+    (folder / "scenario").write_text(SCENARIO)
+    cli.run("play scenario --record played.jsonl")
+    report = cli.run("check played.jsonl")
+    cli.seen.update(f"invariant {one['id']}" for one in report["invariants"])
+    cli.run("sim --seed 1")
+    (folder / "bad.yaml").write_text("nodes: 7\n")
+    for line in ("status", "status --nonsense", "up bad.yaml", "up two-nodes --fabric nonsense"):
+        cli.fails(line)
+
+
+def with_san(cli, folder):
+    """Disks, volumes, exports and the HTTP API. Leaves the lab running."""
+    lab = up(cli, folder, WITH_SAN)
+    volumes = cli.until("csv show", lambda found: [v["state"] for v in found] == ["direct"] * 2)
+    guest = "--disk 1MiB --workload ledger:rate=2/s"
+    run_all(
+        cli,
+        f"""
+        vm create saved1 {SMALL} --node node1 --volume Volume1 {guest}
+        vm create off1 {SMALL} --node node1 --volume Volume2 {guest} --seed 7 --compatible
+        vm create run1 {SMALL} --node node1 --volume Volume1 --workload uniform:rate=10KB/s
+        vm move-storage off1 --to Volume1
+        migrate saved1 --to node2 --verify full
+        """,
+    )
+    for name in ("saved1", "off1"):
+        cli.until(f"vm show {name}", lambda vm: vm["steps"] > 0)
+    _http(cli, lab["api"])
+    run_all(
+        cli,
+        f"""
+        vm save saved1
+        vm stop off1
+        vm export saved1 {folder}/exports
+        vm export off1 {folder}/exports
+        vm delete off1
+        vm import {folder}/exports/off1 --volume Volume1
+        vm move-storage run1 --to Volume2
+        disk list
+        disk show '{volumes[0]["disk"]}'
+        csv enable
+        csv show Volume1
+        csv check Volume1
+        csv move Volume2
+        csv redirect Volume2 on
+        disk add
+        """,
+    )
+    disks = cli.until("disk list", lambda found: all(one["state"] == "Online" for one in found))
+    spare = next(one for one in disks if one["role"] == "Available Storage")
+    cli.run(f"disk owner '{spare['name']}' {'node1' if spare['owner'] == 'node2' else 'node2'}")
+    run_all(cli, f"disk remove '{spare['name']}'\nquorum show\nstatus")
+    for line in ("csv show nothing", "disk show nothing", "csv remove Volume1"):
+        cli.fails(line)
+
+
+def _http(cli, api):
+    with get(f"{api}/api/openapi.json") as response:
+        cli.seen.update(f"openapi {line}" for line in openapi_lines(json.load(response)))
+    with get(f"{api}/api/docs") as response:
+        cli.seen.add(f"GET /api/docs: {response.status}")
+    with get(f"{api}/api/v1/clusters/san/nodes") as response:
+        cli.seen.add(f"GET /api/v1/clusters/NAME/nodes: {response.status}")
+    with get(f"{api}/api/v1/events?after=0") as stream:
+        _events(cli, stream, {"event", "state"})
+    _metrics(cli, api)
+
+
+def _events(cli, stream, kinds):
+    """Read server-sent events until one of each of these kinds has arrived."""
+    kind = None
+    while kinds:
+        line = stream.readline().decode()
+        assert line, f"the stream ended without {kinds}"
+        name, _, value = line.strip().partition(": ")
+        if name == "event":
+            kind = value
+        elif name == "data" and kind in kinds:
+            cli.seen.update(f"server-sent {kind}: .{key}" for key in json.loads(value))
+            kinds = kinds - {kind}
+
+
+def _metrics(cli, api):
+    with get(f"{api}/metrics") as response:
+        families = list(text_string_to_metric_families(response.read().decode()))
+    for family in families:
+        cli.seen.add(f"metric {family.name} is a {family.type}")
+        for sample in family.samples:
+            cli.seen.update(f"metric {sample.name} has label {one}" for one in sample.labels)
+
+
+def without_san(cli, folder):
+    """VMs, groups, nodes, networks and faults. Leaves the lab running, with a queued migration."""
+    lab = up(cli, folder, WITHOUT_SAN, "--relay")
+    _vms(cli)
+    _networks_and_faults(cli)
+    _nodes(cli)
+    for kind in ("vm", "node", "group", "resource", "network"):
+        cli.fails(f"{kind} show nothing")
+    for line in ("cluster get Nothing", "cluster set SameSubnetDelay=1", "fault kill nothing"):
+        cli.fails(line)
+    for line in ("why 999", "migrate a --policy nothing", "up topology.yaml"):
+        cli.fails(line)
+    _migration_in_progress(cli, lab["api"])
+    run_all(cli, "events\ncluster backup backup.sqlite")
+
+
+def _vms(cli):
+    run_all(
+        cli,
+        f"""
+        vm create a {SMALL} --node node1 --workload uniform:rate=1MB/s
+        vm create gone {SMALL} --node node1 --off
+        vm set gone --compatible on
+        vm start gone
+        vm save gone
+        vm discard-state gone
+        vm delete gone
+        vm create web --memory 16MiB --node node1 --workload service --switch external
+        client web --seconds 0.2 --connections 1
+        vm list
+        estimate a --to node2 --window 200ms
+        migrate a --to node2 --streams 2 --compress zstd --level 3 --checksum --verify full
+        why a
+        group set a PreferredOwners=node1,node2 AntiAffinityClassNames=db
+        group move a --to node1
+        group stop a
+        group start a
+        group list
+        group show a
+        resource list
+        resource set "Virtual Machine a" RestartThreshold=3
+        resource show "Virtual Machine a"
+        cluster get SameSubnetDelay
+        cluster show
+        shell -Command Get-ClusterNode
+        """,
+    )
+    cli.run(f"why {cli.run('migrate a --to node2 --policy post-copy')['attempt']}", "why ATTEMPT")
+    cli.run("validate --list", "validate --list")
+    cli.run("validate --include 'Validate IP Configuration'")
+    cli.run("validate --kept", "validate --kept")
+
+
+def _networks_and_faults(cli):
+    run_all(
+        cli,
+        """
+        network list
+        network show csv
+        network set csv --metric 800 --rate 500MB/s
+        network order csv management
+        fault slow node3 --delay 1ms --network csv
+        fault lose node3 --share 1% --network csv
+        fault cut node3 --network csv
+        fault heal node3
+        fault pause node3
+        fault resume node3
+        logs node1 --lines 1
+        """,
+    )
+
+
+def _nodes(cli):
+    run_all(
+        cli,
+        """
+        node list
+        node show node1
+        node rate node1 400MB/s
+        node pause node3
+        drain node2
+        resume node3
+        node resume node2
+        vm stop web
+        node evict node3 --yes
+        cluster list
+        """,
+    )
+
+
+def _migration_in_progress(cli, api):
+    """Start a migration that takes minutes, and queue a second one behind it."""
+    cli.run("vm create slow --memory 128MiB --node node1")
+    with get(f"{api}/api/v1/events") as stream:
+        for vm, more in (("slow", {"rate": "1MB/s"}), ("a", {"priority": "low"})):
+            body = json.dumps({"to": "node2", **more}).encode()
+            headers = {"Content-Type": "application/json"}
+            get(urllib.request.Request(f"{api}/api/v1/vms/{vm}/migrate", body, headers)).close()
+        _events(cli, stream, {"progress"})
+    cli.until("status", lambda _: _states(api) >= {"Travelling", "Queued", "Closed"})
+    _metrics(cli, api)
+
+
+def _states(api):
+    with get(f"{api}/api/v1/attempts") as response:
+        return {attempt["state"] for attempt in json.load(response)}
+
+
+def finish_with_san(cli):
+    run_all(cli, "quorum set NodeMajority\ndown")
+
+
+def finish_without_san(cli):
+    run_all(cli, "cluster set SameSubnetThreshold=11\nfault kill node3\nfault restart node3\ndown")
+
+
+TOURS = {
+    "without-lab": (without_lab, lambda cli: None),
+    "with-san": (with_san, finish_with_san),
+    "without-san": (without_san, finish_without_san),
+}
+"""Each tour with its last steps. The stored files were copied between the two."""

@@ -1,0 +1,316 @@
+"""Describe each public surface as lines of text, one fact a line and no prose.
+
+`SURFACES` maps the name of a file in `pinned/` to the function that produces its lines.
+"""
+
+import ast
+import dataclasses
+import functools
+import inspect
+import json
+import re
+from http import HTTPStatus
+from pathlib import Path
+from typing import get_args
+
+import pytest
+import typer
+
+import agent.policies
+import coordinator
+import hvlab
+import hvlab.plugin
+from agent.volumes.errors import told
+from agent.volumes.owner import FENCED, NO_LEASE, NOT_OWNER, NOT_REDIRECTED
+from coordinator.migration.migrations import State
+from lab.__main__ import program
+from lab.bench.moving import NotAvailable
+from lab.chaos.live import Broken
+from lab.checker.record import KINDS
+from lab.errors import (
+    LabError,
+    LabRunning,
+    NoSuchLab,
+    StartFailed,
+    TopologyError,
+    UnknownFabric,
+    UnknownNode,
+)
+from lab.matrix.hurts import HURTS
+from lab.scenarios.live_moments import Missed
+from lab.scenarios.playing import Otherwise
+from lab.simulation.faults import FAULTS
+from lab.simulation.storage_faults import STORAGE_FAULTS
+from lab.topology.topology import builtins, topology_schema
+from protocol.messages import RoundRecord
+from protocol.travel import Travel
+from shell.errors import BadWords, Inconclusive, Interrupted, NoApi, ShellError, as_data
+from shell.powershell.catalogue import ALL
+
+CLI_ERRORS = (
+    ShellError,
+    BadWords,
+    NoApi,
+    Inconclusive,
+    Interrupted,
+    LabError,
+    TopologyError,
+    UnknownFabric,
+    UnknownNode,
+    NoSuchLab,
+    LabRunning,
+    StartFailed,
+    NotAvailable,
+    Broken,
+    Missed,
+    Otherwise,
+)
+CSV_ERRORS = (
+    "BadName BadRange BatchFull Damaged Deposed DiskTooSmall FileExists FileInUse FolderNotEmpty "
+    "ForeignContent MediumError NoSuchFile NoSuchGrant NotMountable StaleEpoch VolumeError "
+    "VolumeFull VolumeReadOnly WrongKind"
+)
+CODE = re.compile(r"[a-z]+(-[a-z]+)*")
+LEVELS = ("info", "warning", "error", "critical")
+
+
+def command_lines(command, path):
+    """Yield a command with its subcommands, arguments and options, hidden ones included.
+
+    Arguments go by position, because a user never types their names.
+    """
+    yield path
+    arguments = [one for one in command.params if one.param_type_name == "argument"]
+    for one in command.params:
+        if one in arguments:
+            names = [f"<argument {arguments.index(one) + 1}>"]
+        else:
+            names = [*one.opts, *one.secondary_opts]
+        facts = ["is a flag" if getattr(one, "is_flag", False) else "takes a value"]
+        facts += [] if one.required else ["is optional"]
+        facts += ["repeats"] if one.multiple or one.nargs == -1 else []
+        facts += [f"accepts {choice}" for choice in getattr(one.type, "choices", ())]
+        variables = [one.envvar] if isinstance(one.envvar, str) else one.envvar or ()
+        facts += [f"reads ${variable}" for variable in variables]
+        yield from (f"{path} {name} {fact}" for name in names for fact in facts)
+    for name, subcommand in getattr(command, "commands", {}).items():
+        yield from command_lines(subcommand, f"{path} {name}")
+
+
+def commands():
+    """Load each command the way a call does: only the modules registered for its first word."""
+    everything = typer.main.get_group(program())
+    yield from (line for line in command_lines(everything, "hvlab") if line.startswith("hvlab -"))
+    for word in everything.commands:
+        command = typer.main.get_group(program(word)).commands[word]
+        yield from command_lines(command, f"hvlab {word}")
+
+
+def cli_errors():
+    for kind in CLI_ERRORS:
+        yield f"{as_data(kind('text'))['error']['code']} exits with {kind.exit_code}"
+
+
+def csv_errors():
+    """The volume owner sends an error's class name, and the client looks the class up by it."""
+    yield from (type(told(name, "text")).__name__ for name in CSV_ERRORS.split())
+    yield from (NOT_OWNER, NOT_REDIRECTED, NO_LEASE, FENCED)
+
+
+@functools.cache
+def _coordinator_literals():
+    """The string literals of the coordinator's source, and the literal arguments of its calls."""
+    strings, calls = set(), []
+    for path in Path(coordinator.__file__).parent.rglob("*.py"):
+        for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
+            if isinstance(node, ast.Constant) and isinstance(node.value, str):
+                strings.add(node.value)
+            elif isinstance(node, ast.Call):
+                arguments = [*node.args, *(keyword.value for keyword in node.keywords)]
+                calls.append([_literal(one) for one in arguments])
+    return strings, calls
+
+
+def _literal(node):
+    match node:
+        case ast.Constant(value):
+            return value
+        case ast.Attribute(ast.Name("HTTPStatus"), name):
+            return HTTPStatus[name].value
+        case ast.IfExp(body=body):
+            return _literal(body)
+    return None
+
+
+def api_errors():
+    """Most refusals need a rare situation, so read them from the source instead of a live lab."""
+    for arguments in _coordinator_literals()[1]:
+        match arguments:
+            case [int(status), str(code), *_] if 400 <= status < 600 and CODE.fullmatch(code):
+                yield f"{code} has status {status}"
+        for code in arguments:
+            if isinstance(code, str) and re.fullmatch(r"unknown(-[a-z]+)+", code):
+                yield code
+
+
+def event_ids():
+    for arguments in _coordinator_literals()[1]:
+        match arguments:
+            case [int(number), level, *_] if number >= 1000 and level in LEVELS:
+                yield f"{number} {level}"
+
+
+def migration_states():
+    """The API reports a state by its class name; a renamed class needs the name as a literal."""
+    yield from (kind.__name__ for kind in get_args(State))
+    names = "Queued Open Reserving Travelling Deciding Settled Reconciling Closed"
+    yield from _coordinator_literals()[0].intersection(names.split())
+
+
+def schema_lines(schema, path, definitions=None):
+    """Yield the properties, types and enum values of a JSON schema.
+
+    With `definitions`, references are followed, so that the names of the definitions may change.
+    """
+    if not isinstance(schema, dict):
+        return
+    if "$ref" in schema:
+        name = schema["$ref"].rpartition("/")[2]
+        if definitions is None:
+            yield f"{path} is {name}"
+        else:
+            yield from schema_lines(definitions[name], path, definitions)
+    if "type" in schema:
+        types = schema["type"] if isinstance(schema["type"], list) else [schema["type"]]
+        yield from (f"{path} is {one}" for one in types)
+    values = [schema["const"]] if "const" in schema else schema.get("enum", ())
+    yield from (f"{path} = {json.dumps(value)}" for value in values)
+    parts = [(f"{path}.{name}", one) for name, one in schema.get("properties", {}).items()]
+    parts += [(path, one) for key in ("anyOf", "oneOf", "allOf") for one in schema.get(key, ())]
+    parts += [(f"{path}[{at}]", one) for at, one in enumerate(schema.get("prefixItems", ()))]
+    parts += [(f"{path}.*", one) for one in schema.get("patternProperties", {}).values()]
+    parts += [(f"{path}[]", schema.get("items")), (f"{path}.*", schema.get("additionalProperties"))]
+    for inner, one in parts:
+        yield from [inner] if one == {} else schema_lines(one, inner, definitions)
+
+
+def openapi_lines(document):
+    for route, methods in document["paths"].items():
+        for method, operation in methods.items():
+            path = f"{method.upper()} {route}"
+            yield f"{path} has id {operation['operationId']}"
+            for one in operation.get("parameters", ()):
+                yield from schema_lines(one["schema"], f"{path} {one['in']} {one['name']}")
+            bodies = {"body": operation.get("requestBody", {}), **operation["responses"]}
+            for name, body in bodies.items():
+                for media, content in body.get("content", {}).items():
+                    label = f"{path} {name} {media}".removesuffix(" application/json")
+                    yield from [*schema_lines(content.get("schema"), label)] or [label]
+    for name, schema in document["components"]["schemas"].items():
+        yield from schema_lines(schema, f"schema {name}")
+        yield from (f"schema {name}.{key}" for key in schema.get("properties", ()))
+
+
+def topology():
+    schema = topology_schema()
+    yield from schema_lines(schema, "topology", schema["$defs"])
+    yield from (f"built-in {name}" for name in builtins())
+
+
+def record_lines():
+    for kind, adapter in KINDS.items():
+        schema = adapter.json_schema()
+        yield from schema_lines(schema, kind, schema.get("$defs", {}))
+
+
+def simulated_faults():
+    yield from (f"sim: {name}" for name in FAULTS)
+    yield from (f"sim --storage: {name}" for name in STORAGE_FAULTS)
+    yield from (f"sim --matrix: {name}" for name in HURTS)
+
+
+def cmdlets():
+    yield from (cmdlet.name for cmdlet in ALL)
+
+
+def _parameters(function, path):
+    for at, one in enumerate(inspect.signature(function).parameters.values()):
+        if one.kind in (one.VAR_POSITIONAL, one.VAR_KEYWORD):
+            yield f"{path}({'*' if one.kind is one.VAR_POSITIONAL else '**'})"
+        elif not one.name.startswith("_") and one.name != "self":
+            yield f"{path}({one.name})"
+            if one.kind is not one.KEYWORD_ONLY:
+                yield f"{path}({one.name}) is at position {at}"
+            if one.default is not one.empty:
+                yield f"{path}({one.name}) is optional"
+
+
+def _members(value, path):
+    yield path
+    if inspect.isfunction(value):
+        yield from _parameters(value, path)
+    if not inspect.isclass(value):
+        return
+    if issubclass(value, Exception):
+        public = [base.__name__ for base in value.__mro__[1:-2]]
+        yield from (f"{path} is a {base}" for base in public)
+    if inspect.isfunction(value.__init__):
+        yield from _parameters(value, path)
+    if dataclasses.is_dataclass(value):
+        yield from (f"{path}.{field.name}" for field in dataclasses.fields(value))
+    for name, member in inspect.getmembers(value):
+        if not name.startswith("_") and not hasattr(Exception, name):
+            yield f"{path}.{name}"
+            if inspect.isfunction(member):
+                yield from _parameters(member, f"{path}.{name}")
+            if inspect.iscoroutinefunction(member):
+                yield f"{path}.{name} is async"
+
+
+def package():
+    for name in hvlab.__all__:
+        yield from _members(vars(hvlab)[name], name)
+    yield from (f"Lab.{name}" for name in vars(hvlab.Lab()) if not name.startswith("_"))
+    protocols = ("__enter__", "__exit__", "__aenter__", "__aexit__")
+    yield from (f"Lab.{name}" for name in protocols if hasattr(hvlab.Lab, name))
+    yield from (f"LabError.{name}" for name in vars(hvlab.LabError("text")))
+    yield from {"__version__"} & vars(hvlab).keys()
+
+
+def policies():
+    for name in agent.policies.__all__:
+        yield from _members(vars(agent.policies)[name], name)
+    # A policy reads these two through the fields of `Seen`.
+    yield from (f"Seen.last.{field.name}" for field in dataclasses.fields(RoundRecord))
+    yield from (f"Seen.travel.{field.name}" for field in dataclasses.fields(Travel))
+    yield f"default policy {agent.policies.DEFAULT_POLICY}"
+    for name, kind in agent.policies.BUILT_IN.known.items():
+        yield f"policy {name}"
+        fields = dataclasses.fields(kind) if dataclasses.is_dataclass(kind) else ()
+        yield from (f"policy {name}:{field.name}" for field in fields if field.init)
+
+
+def pytest_plugin():
+    """The plugin has no command-line options. The arguments of its marker are those of `Lab`."""
+    fixture = type(pytest.fixture(lambda: None))
+    for value in vars(hvlab.plugin).values():
+        if isinstance(value, fixture) and not value.name.startswith("_"):
+            yield f"fixture {value.name}"
+    yield f"marker {hvlab.plugin.MARKER.partition('(')[0]}"
+
+
+SURFACES = {
+    "api-errors": api_errors,
+    "cli-errors": cli_errors,
+    "cmdlets": cmdlets,
+    "commands": commands,
+    "csv-errors": csv_errors,
+    "event-ids": event_ids,
+    "migration-states": migration_states,
+    "package": package,
+    "policies": policies,
+    "pytest-plugin": pytest_plugin,
+    "record-lines": record_lines,
+    "simulated-faults": simulated_faults,
+    "topology": topology,
+}

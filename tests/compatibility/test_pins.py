@@ -1,0 +1,60 @@
+"""The comparison itself: additions pass, removals and renames fail."""
+
+from typing import Annotated
+
+import pytest
+import typer
+
+from tests.compatibility.pins import assert_kept, key_paths, leaves
+from tests.compatibility.surfaces import command_lines, schema_lines
+from tests.compatibility.wire import moved_fields
+
+VM = {"name": "a", "disks": [{"path": "p"}]}
+
+
+def test_added_json_key_passes():
+    assert_kept(key_paths(VM), key_paths({"name": "b", "disks": [{"path": "q", "size": 1}]}))
+
+
+@pytest.mark.parametrize("disks", [[{}], [{"file": "p"}], {"path": "p"}])
+def test_removed_renamed_or_moved_json_key_fails(disks):
+    with pytest.raises(AssertionError, match=r"\.disks\[\]\.path"):
+        assert_kept(key_paths(VM), key_paths({"name": "a", "disks": disks}))
+
+
+def test_stored_value_that_falls_back_to_a_default_fails():
+    with pytest.raises(AssertionError, match="streams = 2"):
+        assert_kept(leaves({"streams": 2}), leaves({"streams": 1}))
+
+
+def program_with(*flags):
+    app = typer.Typer(add_completion=False)
+
+    @app.command()
+    def force(confirmed: Annotated[bool, typer.Option(*flags)] = False): ...
+
+    return command_lines(typer.main.get_command(app), "force")
+
+
+def test_flag_with_a_new_alias_passes():
+    assert_kept(program_with("--oath"), program_with("--confirm", "--oath"))
+
+
+def test_renamed_flag_fails():
+    with pytest.raises(AssertionError, match="force --oath"):
+        assert_kept(program_with("--oath"), program_with("--confirm"))
+
+
+def test_enum_may_grow_but_not_shrink():
+    small, large = ([*schema_lines({"enum": values}, "Mode")] for values in (["a"], ["a", "b"]))
+
+    assert_kept(small, large)
+    with pytest.raises(AssertionError, match='Mode = "b"'):
+        assert_kept(large, small)
+
+
+def test_wire_field_may_be_renamed_but_not_moved():
+    before = {"Hello": ["node", "life"]}
+
+    assert moved_fields(before, {"Hello": ["node", "incarnation"]}) == []
+    assert moved_fields(before, {"Hello": ["life", "node"]}) == ["Hello node", "Hello life"]

@@ -1,0 +1,199 @@
+"""Files written by the released version open, and nothing in them is dropped."""
+
+import dataclasses
+import json
+import shutil
+import sqlite3
+import zlib
+from contextlib import closing
+
+import msgpack
+import pytest
+
+from agent.disks.witness_area import RECORDS_BYTES, copy_at, newest_of, read_heading
+from agent.io.copies import CopyFolder
+from agent.io.record import StateFolder
+from agent.io.witness import WitnessFolder
+from agent.volumes.checking import check
+from agent.volumes.layout import HEAD_BLOCKS, read_superblock
+from agent.volumes.recovery import replayed
+from agent.witness_record import packed, unpacked
+from coordinator.io.store_check import check_store
+from coordinator.store import database
+from coordinator.store.book import Book
+from lab.checker.record import as_text, read_record
+from lab.home import read_record as read_lab
+from lab.topology.topology import load_topology
+from san.reservation_record import read_record as read_reservations
+from san.reservation_record import write_record as write_reservations
+from tests.compatibility.pins import assert_kept, leaves, unpack_files
+
+BLOCK = 4096
+COMMON_ROWS = {"cluster", "view", "counter", "node", "vm", "attempt", "event"}
+PLAIN_ROWS = {
+    "deleted",
+    "group",
+    "network",
+    "migration-networks",
+    "evicted",
+    "queued",
+    "validation",
+}
+STORES = {
+    "backup.sqlite": ("plain", {"a", "slow", "web"}, PLAIN_ROWS),
+    "labs/plain/coordinator/coordinator.sqlite": ("plain", {"a", "slow", "web"}, PLAIN_ROWS),
+    "labs/san/coordinator/coordinator.sqlite": (
+        "san",
+        {"off1", "run1", "saved1"},
+        {"disk", "gone-disk", "left"},
+    ),
+}
+NOT_PARSED = ("event/", "term", "secret")
+"""Rows that the coordinator uses as plain data."""
+
+
+@pytest.fixture(scope="module")
+def files(tmp_path_factory):
+    folder = unpack_files(tmp_path_factory.mktemp("released"), "")
+    yield folder
+    shutil.rmtree(folder)
+
+
+def stored_rows(path):
+    with closing(sqlite3.connect(path)) as connection:
+        rows = connection.execute("SELECT key, value FROM rows WHERE value IS NOT NULL")
+        return {key: msgpack.unpackb(value, strict_map_key=False) for key, value in rows}
+
+
+def written_again(book):
+    """Every row as this version would store it after reading it."""
+    rows = database.rows_of(book)
+    rows |= {f"left/{key}": row.data() for key, row in book.left.items()}
+    return rows | {f"validation/{key:06d}": row.data for key, row in book.validations.items()}
+
+
+@pytest.mark.parametrize("name", STORES)
+def test_every_field_of_every_stored_row_is_read(name, files):
+    cluster, vms, kinds = STORES[name]
+    assert check_store(files / name).cluster == cluster
+    rows = stored_rows(files / name)
+    assert {key.partition("/")[0] for key in rows} >= COMMON_ROWS | kinds
+
+    book = Book()
+    for key, value in rows.items():
+        book.learn(key, 1, value)
+
+    assert book.vms.keys() == vms
+    parsed = {key: value for key, value in rows.items() if not key.startswith(NOT_PARSED)}
+    # `by` identifies the transaction that wrote a row. Each write replaces it.
+    content = {key: {k: v for k, v in row.items() if k != "by"} for key, row in parsed.items()}
+    assert_kept(leaves(content), leaves(written_again(book)))
+
+
+def files_on_volume(image):
+    """Check a volume, and return the content of its files by path."""
+    blocks, head = len(image) // BLOCK, image[: HEAD_BLOCKS * BLOCK]
+    superblock = read_superblock(head, blocks)
+    area = image[superblock.metadata.start * BLOCK : superblock.metadata.end * BLOCK]
+    assert check(head, area, blocks).findings == ()
+    nodes = replayed(superblock, area).metadata.nodes
+
+    def path(node):
+        return f"{path(nodes[node.parent])}/{node.name}" if node.name else ""
+
+    def content(node):
+        parts = (
+            image[one.start * BLOCK : one.end * BLOCK] if one.written else bytes(one.blocks * BLOCK)
+            for one in node.extents
+        )
+        return b"".join(parts)[: node.size_bytes]
+
+    return {path(node): content(node) for node in nodes.values() if not node.is_folder}
+
+
+def test_volumes_hold_the_files_that_were_exported(files):
+    found = {}
+    for name in ("data1", "data2"):
+        found |= files_on_volume((files / f"labs/san/san/luns/{name}.img").read_bytes())
+
+    assert {"/off1/off1.json", "/run1/run1.json", "/saved1/saved/state.json"} <= found.keys()
+    assert json.loads(found["/off1/off1.json"])["seed"] == 7
+    for name in ("off1/disk1.vhd", "saved1/disk1.vhd", "saved1/saved/memory.vhd"):
+        exported = (files / "exports" / name).read_bytes()[:-512]  # without the footer
+        assert any(exported)
+        assert found[f"/{name}"][:-512] == exported, name
+
+
+def test_witness_folder_has_its_record_and_database_copy(files):
+    folder = files / "witness"
+
+    version, record = WitnessFolder(folder).read()
+    copy = CopyFolder(folder).newest()
+
+    _, _, body = msgpack.unpackb((folder / f"record-{version}").read_bytes())
+    assert packed(record) == msgpack.unpackb(body)
+    snapshot = database.unpacked(copy.content, copy.name.term, copy.name.revision)
+    assert snapshot.cluster == record.cluster
+    _, rows = msgpack.unpackb(zlib.decompress(copy.content), strict_map_key=False)
+    assert_kept(leaves(dict(rows)), leaves(database.rows_of(snapshot.book)))
+
+
+def test_witness_disk_has_its_record_and_database_copy(files):
+    image = (files / "labs/san/san/luns/quorum1.img").read_bytes()
+
+    version, body = newest_of(image[:RECORDS_BYTES])
+    headings = [read_heading(image[copy_at(slot) :][:BLOCK]) for slot in (0, 1)]
+
+    assert version > 0
+    record = unpacked(msgpack.unpackb(body))
+    assert packed(record) == msgpack.unpackb(body)
+    assert (
+        record.cluster == check_store(files / "labs/san/coordinator/coordinator.sqlite").cluster_id
+    )
+    assert any(headings)
+
+
+@pytest.mark.parametrize("lab", ["plain", "san"])
+def test_node_record_is_saved_again_without_loss(lab, files, tmp_path):
+    folder = shutil.copytree(files / f"labs/{lab}/nodes/node1", tmp_path / "node1")
+    before = msgpack.unpackb((folder / "node.msgpack").read_bytes())
+    assert before.pop("format") == 2
+    assert before["cluster"]
+    assert before["votes"]
+
+    with closing(StateFolder(folder)) as state:
+        state.keep(state.load())
+
+    assert_kept(leaves(before), leaves(msgpack.unpackb((folder / "node.msgpack").read_bytes())))
+
+
+def test_reservations_are_read_whole(files):
+    before = json.loads((files / "labs/san/san/luns/data1.img.reservations").read_text())
+    assert len(before["registrations"]) == 2
+
+    now = json.loads(json.dumps(write_reservations(read_reservations(before))))
+
+    assert_kept(leaves(before), leaves(now))
+
+
+@pytest.mark.parametrize(("name", "nodes"), [("plain", 3), ("san", 2)])
+def test_lab_folder_is_read_whole(name, nodes, files):
+    folder = files / "labs" / name
+    before = json.loads((folder / "lab.json").read_text())
+    assert before.pop("format") == 1
+
+    record = read_lab(folder)
+
+    now = json.loads(json.dumps(dataclasses.asdict(record), default=str))
+    assert_kept(leaves(before), leaves(now))
+    assert len(load_topology(folder / "topology.yaml").nodes) == len(record.nodes) == nodes
+
+
+def test_run_record_is_read_whole(files):
+    text = (files / "record.jsonl").read_text().splitlines(keepends=True)
+
+    written = [as_text(line) for line in read_record(text).lines]
+
+    before, now = ([json.loads(line) for line in lines] for lines in (text, written))
+    assert {"lab", "guest", "attempt", "write", "access", "end"} <= {one["what"] for one in before}
+    assert_kept(leaves(before), leaves(now))

@@ -1,0 +1,33 @@
+"""Public surfaces that can be checked without starting a process."""
+
+import pytest
+
+from lab.scenarios.script import parse
+from lab.scenarios.script_checks import mistake
+from tests.compatibility import wire
+from tests.compatibility.pins import PINNED, assert_kept, pinned
+from tests.compatibility.surfaces import SURFACES
+
+SCENARIOS = (PINNED / "scenarios.txt").read_text(encoding="utf-8").split("\n\n")
+
+
+@pytest.mark.parametrize("name", SURFACES)
+def test_nothing_was_removed_or_renamed(name):
+    assert_kept(pinned(name), SURFACES[name]())
+
+
+def test_every_released_message_decodes_and_encodes_unchanged():
+    lines = pinned("wire-messages")
+
+    assert [wire.to_line(wire.from_line(line)) for line in lines] == lines
+
+
+def test_message_fields_keep_their_positions():
+    before = {place: names for place, *names in map(str.split, pinned("wire-fields"))}
+
+    assert wire.moved_fields(before, wire.field_names(pinned("wire-messages"))) == []
+
+
+@pytest.mark.parametrize("text", SCENARIOS, ids=lambda text: text.partition("\n")[0][2:])
+def test_released_scenario_syntax_is_accepted(text):
+    assert mistake(parse(text)) is None
