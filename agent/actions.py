@@ -48,8 +48,9 @@ class NodeRecord:
     votes: VoteConfig | None = None
     timing: Timing = Timing()
     outlast_s: float = 0.0
-    """How long the next life has to wait until every promise of this one has run out, where that
-    is longer than `timing` says: promises were made under slower clocks (`agent.membership.restart_wait`).
+    """How long the next life has to wait until every promise of this one has run out, where that is
+    longer than `timing` says: promises were made under slower clocks
+    (`agent.membership.restart_wait`).
     """
 
     installation: Installation | None = None

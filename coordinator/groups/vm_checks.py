@@ -11,7 +11,8 @@ from coordinator.requests import CreateVm, Declined
 from coordinator.storage.vm import files
 from coordinator.txn.state import Scene
 from protocol.names import PAGE_BYTES, NodeName, NodeState, VmName, VmSpec
-from protocol.workload import format_size, why_no_disk
+from protocol.units import exact_size
+from protocol.workload import why_no_disk
 
 NAME_PATTERN = re.compile(r"[A-Za-z0-9]([A-Za-z0-9_.-]{0,62}[A-Za-z0-9])?")
 """Never `.` or `..`, which stand for something else in every path and URL."""
@@ -44,7 +45,7 @@ def check_spec(scene: Scene, spec: VmSpec) -> Declined | None:
     largest = max((node_memory_bytes(scene, node) for node in scene.book.nodes), default=0)
     if size > largest:
         sentence = (
-            f"No node has {format_size(size)} of memory; the largest has {format_size(largest)}:"
+            f"No node has {exact_size(size)} of memory; the largest has {exact_size(largest)}:"
             " ask for no more than that."
         )
         return Declined(422, "too-large", sentence)

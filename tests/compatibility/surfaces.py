@@ -20,9 +20,11 @@ import agent.policies
 import coordinator
 import hvlab
 import hvlab.plugin
-from agent.volumes.errors import told
-from agent.volumes.owner import FENCED, NO_LEASE, NOT_OWNER, NOT_REDIRECTED
-from coordinator.migration.migrations import State
+from agent.storage.csv.owner import FENCED, NO_LEASE, NOT_OWNER, NOT_REDIRECTED
+from agent.storage.errors import told
+from cli.errors import BadWords, Inconclusive, Interrupted, NoApi, ShellError, as_data
+from cli.powershell.catalogue import ALL
+from coordinator.migration.machine import State
 from lab.__main__ import program
 from lab.bench.moving import NotAvailable
 from lab.chaos.live import Broken
@@ -36,16 +38,14 @@ from lab.errors import (
     UnknownFabric,
     UnknownNode,
 )
-from lab.matrix.hurts import HURTS
-from lab.scenarios.live_moments import Missed
+from lab.matrix.rows import HURTS
+from lab.scenarios.live.triggers import Missed
 from lab.scenarios.playing import Otherwise
-from lab.simulation.faults import FAULTS
-from lab.simulation.storage_faults import STORAGE_FAULTS
+from lab.simulation.faults.catalog import FAULTS
+from lab.simulation.faults.storage import STORAGE_FAULTS
 from lab.topology.topology import builtins, topology_schema
 from protocol.messages import RoundRecord
-from protocol.travel import Travel
-from shell.errors import BadWords, Inconclusive, Interrupted, NoApi, ShellError, as_data
-from shell.powershell.catalogue import ALL
+from protocol.migration_options import Travel
 
 CLI_ERRORS = (
     ShellError,

@@ -10,17 +10,17 @@ from contextlib import closing
 import msgpack
 import pytest
 
-from agent.disks.witness_area import RECORDS_BYTES, copy_at, newest_of, read_heading
-from agent.io.copies import CopyFolder
-from agent.io.record import StateFolder
-from agent.io.witness import WitnessFolder
-from agent.volumes.checking import check
-from agent.volumes.layout import HEAD_BLOCKS, read_superblock
-from agent.volumes.recovery import replayed
-from agent.witness_record import packed, unpacked
-from coordinator.io.store_check import check_store
+from agent.io.state_dir import StateFolder
+from agent.storage.csvfs.fsck import check
+from agent.storage.csvfs.layout import HEAD_BLOCKS, read_superblock
+from agent.storage.csvfs.recovery import replayed
+from agent.witness.io.folder import WitnessFolder
+from agent.witness.io.folder_db_copy import CopyFolder
+from agent.witness.lun_layout import RECORDS_BYTES, copy_at, newest_of, read_heading
+from agent.witness.record import packed, unpacked
 from coordinator.store import database
-from coordinator.store.book import Book
+from coordinator.store.cache import Book
+from coordinator.store.io.sqlite_check import check_store
 from lab.checker.record import as_text, read_record
 from lab.home import read_record as read_lab
 from lab.topology.topology import load_topology

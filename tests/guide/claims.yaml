@@ -44,7 +44,7 @@ Live migration overview:
       - tests/coordinator/migration/test_admission.py::test_a_migration_is_refused_with_what_is_wrong_and_what_would_be_right
   - claim: Nodes with Hyper-V Server and nodes with Server Core of Windows Server 2008 R2 may form one cluster.
     tests:
-      - tests/coordinator/validation/test_judgements.py::test_hyper_v_server_and_server_core_may_be_mixed
+      - tests/coordinator/validation/test_catalogue.py::test_hyper_v_server_and_server_core_may_be_mixed
       - tests/live/test_guide.py::test_the_guide_is_played[validate-the-cluster-configuration]
   - claim: VMs migrate between the two.
     tests:
@@ -87,9 +87,9 @@ Network recommendations:
       - tests/coordinator/validation/test_advice.py::test_whoever_gives_one_adapter_two_tasks_is_told
   - claim: Hardware and settings of the nodes should be as alike as they can be.
     tests:
-      - tests/coordinator/validation/test_judgements.py::test_what_is_wrong_is_found_and_said[Validate Service Pack Levels-<lambda>-Verdict.WARNING-kernel is 6.2 on node node2 and 6.1 on node node1]
-      - tests/coordinator/validation/test_judgements.py::test_what_is_wrong_is_found_and_said[Validate Cluster Service and Driver Settings-<lambda>-Verdict.WARNING-dirty pages is software on node node2 and map on node node1]
-      - tests/coordinator/validation/test_judgements.py::test_what_is_wrong_is_found_and_said[Validate Same Processor Architecture-newer-Verdict.WARNING-only with processor compatibility]
+      - tests/coordinator/validation/test_catalogue.py::test_what_is_wrong_is_found_and_said[Validate Service Pack Levels-<lambda>-Verdict.WARNING-kernel is 6.2 on node node2 and 6.1 on node node1]
+      - tests/coordinator/validation/test_catalogue.py::test_what_is_wrong_is_found_and_said[Validate Cluster Service and Driver Settings-<lambda>-Verdict.WARNING-dirty pages is software on node node2 and map on node node1]
+      - tests/coordinator/validation/test_catalogue.py::test_what_is_wrong_is_found_and_said[Validate Same Processor Architecture-newer-Verdict.WARNING-only with processor compatibility]
   - claim: Pages that are encrypted on a private network make live migration a good deal slower, so they should not be.
     tests:
       - tests/coordinator/validation/test_advice.py::test_encrypted_migrations_are_advised_against
@@ -112,7 +112,7 @@ Processor compatibility:
       - tests/live/test_processors.py::test_a_guest_keeps_what_it_was_given_and_goes_only_where_all_of_it_is
   - claim: Where nodes have versions of one maker's processor, each VM that is to migrate should have it.
     tests:
-      - tests/coordinator/validation/test_judgements.py::test_what_is_wrong_is_found_and_said[Validate Same Processor Architecture-newer-Verdict.WARNING-only with processor compatibility]
+      - tests/coordinator/validation/test_catalogue.py::test_what_is_wrong_is_found_and_said[Validate Same Processor Architecture-newer-Verdict.WARNING-only with processor compatibility]
   - claim: The setting is one of the VM's processor.
     tests:
       - tests/cli/test_commands.py::test_what_a_vm_uses_of_a_processor_is_turned_on_and_off
@@ -130,7 +130,7 @@ Processor compatibility:
     tests:
       - tests/coordinator/groups/test_saving.py::test_saved_memory_goes_on_only_with_the_processor_that_it_was_given
       - tests/coordinator/groups/test_saving.py::test_that_of_a_compatible_vm_goes_on_with_an_older_one
-      - tests/coordinator/storage/vm/test_transfers.py::test_an_import_makes_a_vm_that_is_off_and_goes_on_with_what_it_was_given
+      - tests/coordinator/groups/test_transfers.py::test_an_import_makes_a_vm_that_is_off_and_goes_on_with_what_it_was_given
 
 Steps for implementing live migration:
   - claim: The steps lead to a live migration in the order in which they stand.
@@ -181,7 +181,7 @@ Validate the cluster configuration:
   - claim: They test hardware and software directly and each by itself, and so tell how well a cluster would do.
     tests:
       - tests/live/test_validation.py::test_nodes_are_validated_before_and_after_they_are_a_cluster
-      - tests/coordinator/validation/test_judgements.py::test_every_test_that_judges_has_something_that_spoils_it
+      - tests/coordinator/validation/test_catalogue.py::test_every_test_that_judges_has_something_that_spoils_it
   - claim: A wizard runs them.
     tests:
       - tests/cli/commands/test_validate.py::test_it_tells_what_it_does_and_what_wants_a_look

@@ -2,7 +2,7 @@ import pytest
 
 from coordinator.groups import vm_checks
 from protocol.names import Fill, VmName, VmSpec, Workload
-from protocol.workload import format_size
+from protocol.units import exact_size
 from tests.coordinator.ground import spec
 from tests.coordinator.stage import NODE_BYTES, Stage
 
@@ -16,7 +16,7 @@ from tests.coordinator.stage import NODE_BYTES, Stage
         (5000, ("5000 bytes", "4096 or 8192 would be")),
         (
             NODE_BYTES + 4096,
-            (format_size(NODE_BYTES + 4096), f"largest has {format_size(NODE_BYTES)}", "no more"),
+            (exact_size(NODE_BYTES + 4096), f"largest has {exact_size(NODE_BYTES)}", "no more"),
         ),
     ],
 )
