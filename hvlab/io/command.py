@@ -2,33 +2,25 @@
 
 import contextlib
 import json
-import os
 import shlex
 import subprocess
 import sys
 import threading
 from collections.abc import Sequence
-from pathlib import Path
 from typing import Any
 
+from hvlab._root import child_environment
 from hvlab.errors import Inconclusive, LabError, Refused, Unreachable
 
-PROGRAMS = Path(__file__).resolve().parent.parent.parent
-"""Where the programs of hvlab lie beside this package."""
-
-# They have plain names, as packages of a test's own project may have. So they are looked for here
-# first, and not at all in the current folder, which stays what it is for the words of a command.
 # What a lab's programs are forked from takes longest to get ready, so it begins before the command
 # itself is imported.
 CALL = """
-import sys
-sys.path.insert(0, sys.argv.pop(1))
 from lab.process.fork_server import nursery
 with nursery():
     from lab.start import main
     main()
 """
-BATCH = (sys.executable, "-P", "-c", CALL, str(PROGRAMS), "batch", "--json")
+BATCH = (sys.executable, "-c", CALL, "batch", "--json")
 
 ERRORS: dict[int, type[LabError]] = {3: Unreachable, 4: Inconclusive}
 """By exit code; after any other nothing was done."""
@@ -75,15 +67,13 @@ class Command:
 
 
 def _begin(argv: Sequence[str]) -> "subprocess.Popen[str]":
-    # With it the programs that are started would look elsewhere for their packages.
-    environment = {key: value for key, value in os.environ.items() if key != "PYTHONSAFEPATH"}
     return subprocess.Popen(
         argv,
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,
-        env=environment,
+        env=child_environment(),
         start_new_session=True,  # Ctrl-C is for this program, which ends the labs in order
     )
 

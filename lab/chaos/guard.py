@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from cli.io.runner import run
+from hvlab._root import child_environment
 from lab.home import Home
 from lab.process.reaper import clear
 
@@ -20,7 +21,9 @@ def guarded(home: Home) -> Iterator[None]:
     """Labs that a keeper knows end with this process, even if nobody asks it to end them."""
     words = [sys.executable, "-m", "lab.chaos.guard", str(home.root)]
     # In a session of its own: who kills the runner's terminal does not reach it.
-    with subprocess.Popen(words, stdin=subprocess.PIPE, start_new_session=True):
+    with subprocess.Popen(
+        words, stdin=subprocess.PIPE, start_new_session=True, env=child_environment()
+    ):
         yield
 
 

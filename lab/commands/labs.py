@@ -21,6 +21,7 @@ import typer
 
 from cli.io.runner import LiveDesk, run
 from cli.session import Json, examples
+from hvlab._root import child_environment
 from lab.errors import LabError
 from lab.home import Home, LabRecord
 
@@ -184,7 +185,12 @@ def down(
     apart = [record for record in records if everything and is_elsewhere(record)]
     for record in apart:
         note(f"{record.name}: ending it from within its namespaces")
-        subprocess.run([*HVLAB, "down", "--name", record.name, "--json"], check=True, stdout=PIPE)
+        subprocess.run(
+            [*HVLAB, "down", "--name", record.name, "--json"],
+            check=True,
+            stdout=PIPE,
+            env=child_environment(),
+        )
 
     async def end() -> None:
         for record in (one for one in records if one not in apart):

@@ -15,6 +15,7 @@ import typer
 
 from cli.errors import Interrupted, ShellError
 from cli.io import runner
+from hvlab._root import child_environment
 from lab.containers import engine, image
 from lab.containers.docker import PROJECT, ROOT, compose, parts, remove, runs_here, topology_path
 from lab.containers.engine import Engine
@@ -116,7 +117,7 @@ def _interrupt(_signal: int, _frame: FrameType | None) -> None:
 def _carry_out(found: Engine, program: str, word: str, *more: str) -> None:
     """In a process of its own, which can be where the engine's ports are."""
     argv = [*found.inside, sys.executable, "-m", program, word, *more]
-    with subprocess.Popen(argv, env=found.env) as process:
+    with subprocess.Popen(argv, env=child_environment(found.env)) as process:
         try:
             code = process.wait()
         except KeyboardInterrupt:

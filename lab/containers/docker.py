@@ -8,9 +8,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import IO
 
+from hvlab._root import ROOT as ROOT
 from lab.errors import LabError
 
-ROOT = Path(__file__).parent.parent.parent
 FOLDER = ROOT / "compose"
 PROJECT = "hvlab"
 IMAGE = "hvlab"

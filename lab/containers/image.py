@@ -8,6 +8,7 @@ import tomllib
 from collections.abc import Callable
 from pathlib import Path
 
+from hvlab._root import package_files
 from lab.containers import debian, machine_image
 from lab.containers.docker import FOLDER, IMAGE, ROOT, check_engine, said, works
 from lab.errors import LabError
@@ -43,11 +44,9 @@ def provide(note: Note) -> None:
 def made_of() -> str:
     """By which two checkouts are told apart: all that is ours in the image."""
     found = hashlib.sha256()
-    for package in machine_image.PACKAGES:
-        for path in sorted((ROOT / package).rglob("*.*")):
-            if path.is_file() and path.suffix != ".pyc":
-                found.update(f"{path.relative_to(ROOT)} {path.stat().st_size}\0".encode())
-                found.update(path.read_bytes())
+    for name, path in package_files():
+        found.update(f"{name} {path.stat().st_size}\0".encode())
+        found.update(path.read_bytes())
     return found.hexdigest()
 
 

@@ -17,6 +17,7 @@ import tempfile
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
+from hvlab._root import PACKAGES
 from lab.containers.docker import HAS, ROOT, said
 from lab.errors import LabError
 
@@ -24,7 +25,6 @@ HOME = Path("/opt/hvlab")
 """As in the Dockerfile."""
 
 OTHERS = ("etcd", "prometheus")
-PACKAGES = ("agent", "coordinator", "hvlab", "lab", "protocol", "san", "cli")
 PROGRAMS = ("grep", "install", "openssl", *OTHERS)
 """What containers call besides Python, as far as it is here."""
 

@@ -5,13 +5,13 @@ It is driven by the commands that drive every lab; only what is broken is broken
 
 import asyncio
 import json
-import os
 import sys
 import time
 from collections.abc import Callable
 from typing import Any
 
 from cli.io.client import Client
+from hvlab._root import child_environment
 from lab.containers.docker import container, network, said
 from lab.errors import LabError
 from lab.polling import until
@@ -56,7 +56,7 @@ async def hvlab(url: str, *words: str) -> Data:
         "lab",
         *words,
         "--json",
-        env={**os.environ, "HVLAB_API": url},
+        env={**child_environment(), "HVLAB_API": url},
         stdout=asyncio.subprocess.PIPE,
     )
     try:

@@ -25,11 +25,8 @@ import sys
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
-import lab
+from hvlab._root import ROOT, child_environment
 from lab.process.skip_ca_certs import unread
-
-ROOT = Path(lab.__file__).resolve().parent.parent
-"""Where `python -m agent` finds its package."""
 
 PROGRAMS = ("coordinator", "agent")
 SHARED = ("protocol.messages", "protocol.io.link")
@@ -59,6 +56,7 @@ class Nursery:
                 stderr=subprocess.DEVNULL,
                 start_new_session=True,
                 cwd=ROOT,
+                env=child_environment(),
                 pass_fds=theirs,
             )
 

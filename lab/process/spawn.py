@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any
 
+from hvlab._root import ROOT, child_environment
 from lab.errors import LabError, StartFailed
 from lab.netns.entering import inside
 from lab.process import fork_server
@@ -64,7 +65,8 @@ def spawn(
                     stderr=subprocess.STDOUT,
                     pass_fds=(writer,) if says_ready else (),
                     start_new_session=True,
-                    cwd=fork_server.ROOT,
+                    cwd=ROOT,
+                    env=child_environment(),
                 )
 
             pid = fork_server.forked(argv, output.fileno(), writer) if not namespace else None

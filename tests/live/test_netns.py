@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from hvlab._root import ROOT
 from lab.cluster import running, topology_of
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import kill_node, restart_node, stop_lab
@@ -19,7 +20,6 @@ from lab.netns import records
 from lab.netns.entering import FOLDER, identity, inside, present, removed
 from lab.netns.fabric import Netns
 from lab.netns.making import taken_here
-from lab.process.fork_server import ROOT
 from lab.process.procfs import runs
 from lab.process.spawn import kill, spawn
 from lab.wires import faults as network_faults

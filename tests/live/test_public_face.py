@@ -111,7 +111,7 @@ def install(where: Path, tmp_path: Path) -> None:
     source = tmp_path / "source"
     for package in WHEEL_OF:
         shutil.copytree(ROOT / package, source / package)
-    for file in ("pyproject.toml", "README.md", "LICENSE"):
+    for file in ("pyproject.toml", "setup.py", "README.md", "LICENSE"):
         shutil.copy(ROOT / file, source)
     build = "from setuptools.build_meta import build_wheel; print(build_wheel('.'))"
     pip = "-m pip install --quiet --no-deps --no-index --target"

@@ -25,6 +25,7 @@ import uvloop
 from agent.storage.iscsi.io.connection import Portal
 from agent.storage.iscsi.io.device import IscsiLun
 from agent.storage.iscsi.io.targets import Account, IscsiLuns, Settings
+from hvlab._root import child_environment
 from lab.bench.migration.page_path import in_words
 from lab.bench.tgtd import TARGET, tgtd
 
@@ -81,7 +82,9 @@ def own(folder: Path, lun_bytes: int = LUN_BYTES) -> Iterator[Place]:
     words += ["--target", TARGET, "--lun", f"one={lun_bytes}", "--portal", "127.0.0.1:0"]
     with (folder / "san.log").open("wb") as log:
         words += ["--ready-fd", str(told_fd)]
-        process = subprocess.Popen(words, pass_fds=(told_fd,), stdout=log, stderr=log)
+        process = subprocess.Popen(
+            words, pass_fds=(told_fd,), stdout=log, stderr=log, env=child_environment()
+        )
     os.close(told_fd)
     try:
         with os.fdopen(ready_fd) as told:

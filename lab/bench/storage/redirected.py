@@ -29,6 +29,7 @@ from agent.storage.csvfs.mkfs import format_volume
 from agent.storage.iscsi.io.connection import Portal
 from agent.storage.iscsi.io.device import IscsiLun
 from agent.storage.iscsi.io.targets import Account, IscsiLuns, Settings
+from hvlab._root import child_environment
 from lab.bench.storage import initiators
 from lab.bench.storage.initiators import Duel
 from lab.bench.tgtd import TARGET
@@ -189,7 +190,9 @@ def redirected(rounds: int, note: Callable[[str], None]) -> list[Duel]:
     with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
         with initiators.own(Path(folder), LUN_BYTES) as place:
             words = [sys.executable, "-m", "lab.bench.storage.redirected", str(place.port)]
-            owner = subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+            owner = subprocess.Popen(
+                words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=child_environment()
+            )
             assert owner.stdin is not None
             assert owner.stdout is not None
             try:

@@ -18,10 +18,10 @@ import pytest
 from agent.guests.service import ConnectionPages, Service
 from agent.memory.io.guest_memory import VmMemory
 from agent.network.tcp_state import packed
+from hvlab._root import ROOT
 from lab.fabric.layout import Layout
 from lab.home import Home
 from lab.netns.entering import inside
-from lab.process.fork_server import ROOT
 from lab.topology.topology import parse_topology
 from protocol.names import VmName, Workload
 from tests.agent.network.io.service_host import MEMORY_BYTES

@@ -1,0 +1,37 @@
+"""Build step that keeps generic package names such as `agent` and `lab` out of site-packages.
+
+The wheel has them in `hvlab/_packages/`; hvlab/_root.py describes how they are found at run time.
+Editable installs are not affected. All project metadata is in pyproject.toml.
+
+setuptools' `package-dir` could map the folders too, but mypy would then skip them silently.
+"""
+
+import shutil
+from pathlib import Path
+
+from setuptools import setup
+from setuptools.command.build_py import build_py
+
+PRIVATE = "hvlab/_packages"
+# Python reads .pth files in alphabetical order, and the paths of other projects must come first.
+PTH_FILE = "zzz-hvlab.pth"
+
+
+class BuildWithPrivatePackages(build_py):
+    """Build as usual, then move every package except `hvlab` into the private folder."""
+
+    def run(self) -> None:
+        if self.editable_mode:
+            super().run()
+            return
+        output = Path(self.build_lib)
+        if output.exists():  # whatever an earlier build left here would end up in the wheel
+            shutil.rmtree(output)
+        super().run()
+        (output / PRIVATE).mkdir()
+        for package in {name.partition(".")[0] for name in self.packages} - {"hvlab"}:
+            (output / package).rename(output / PRIVATE / package)
+        (output / PTH_FILE).write_text(f"{PRIVATE}\n", encoding="ascii")
+
+
+setup(cmdclass={"build_py": BuildWithPrivatePackages})

@@ -1,0 +1,299 @@
+"""hvlab shares a Python environment with a project that uses the same top-level package names.
+
+Each test installs hvlab offline into a new virtual environment. The environment borrows its
+third-party dependencies from the one that runs the tests.
+"""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+import sysconfig
+import tarfile
+import tomllib
+import venv
+import zipfile
+from pathlib import Path
+
+import pytest
+
+from hvlab._root import PACKAGES, ROOT, package_files
+
+GENERIC_NAMES = [name for name in PACKAGES if name != "hvlab"]
+PTH_FILE = "zzz-hvlab.pth"
+TIMEOUT_S = 300
+
+# Leaves a trace, so that a test also notices an import in a process whose failure nobody reports.
+USER_MODULE = """
+import os
+OWNER = "user"
+with open(os.environ["USER_IMPORT_LOG"], "a") as log:
+    print(__name__, file=log)
+"""
+POLICY = """
+from dataclasses import dataclass
+from agent.policies import Policy, Stop
+
+@dataclass(frozen=True)
+class AtOnce(Policy):
+    name = "user.at-once"
+
+    def decide(self, seen):
+        return Stop("the first round is enough")
+"""
+TOPOLOGY = """
+name: shared
+networks:
+  management: {subnet: 10.0.1.0/24, gateway: true}
+  storage: {subnet: 10.0.8.0/24, role: None}
+nodes: {node1: {memory: 1GiB}, node2: {memory: 1GiB}, node3: {memory: 1GiB}}
+san: {luns: [{name: data1, size: 64MiB}]}
+policies: [policy.py]
+"""
+USER_TEST = f"""
+import importlib
+
+def test_with_a_lab(lab):
+    assert lab.name
+    for name in {GENERIC_NAMES}:
+        assert importlib.import_module(name).OWNER == "user"
+"""
+
+
+def run(*argv, cwd, env=None):
+    done = subprocess.run(argv, cwd=cwd, env=env, capture_output=True, text=True, timeout=TIMEOUT_S)
+    assert done.returncode == 0, f"{argv}\n{done.stdout}\n{done.stderr}"
+    return done.stdout
+
+
+def build(kind, source):
+    """Build a "wheel", an "sdist" or an "editable" wheel through the build backend."""
+    script = f"from setuptools import build_meta; print(build_meta.build_{kind}('dist'))"
+    return source / "dist" / run(sys.executable, "-c", script, cwd=source).splitlines()[-1]
+
+
+def contents(wheel):
+    with zipfile.ZipFile(wheel) as archive:
+        return {name: archive.read(name) for name in archive.namelist()}
+
+
+def write_user_code(folder, kind):
+    """Write a "package" or a "module" under each of our generic names."""
+    for name in GENERIC_NAMES:
+        path = folder / (f"{name}/__init__.py" if kind == "package" else f"{name}.py")
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(USER_MODULE)
+
+
+def user_wheel(folder, kind):
+    write_user_code(folder, kind)
+    key = "packages" if kind == "package" else "py-modules"
+    (folder / "pyproject.toml").write_text(
+        f'[project]\nname = "theirs"\nversion = "1"\n[tool.setuptools]\n{key} = {GENERIC_NAMES}\n'
+    )
+    return build("wheel", folder)
+
+
+class Environment:
+    """A virtual environment with its own working directory and HVLAB_HOME."""
+
+    def __init__(self, folder):
+        self.folder, self.cwd = folder, folder / "project"
+        self.cwd.mkdir()
+        venv.create(folder / "venv", symlinks=True)
+        (self.site,) = folder.glob("venv/lib/*/site-packages")
+        # Python does not read .pth files in a folder added this way, so our checkout stays hidden.
+        (self.site / "dependencies.pth").write_text(sysconfig.get_path("purelib"))
+        self.import_log = folder / "imports.log"
+        self.import_log.touch()
+        self.env = {k: v for k, v in os.environ.items() if not k.startswith(("HVLAB_", "PYT"))}
+        self.env |= {"HVLAB_HOME": str(folder / "home"), "USER_IMPORT_LOG": str(self.import_log)}
+
+    def run(self, program, *args):
+        return run(self.folder / "venv/bin" / program, *args, cwd=self.cwd, env=self.env)
+
+    def install(self, wheel):
+        options = ("--no-index", "--no-deps", "--no-compile", "--ignore-installed")
+        self.run("python", "-m", "pip", "install", *options, wheel)
+
+    def uninstall(self, name):
+        self.run("python", "-m", "pip", "uninstall", "--yes", name)
+
+    def add_user_code(self, place, kind):
+        if place == "site-packages":
+            self.install(user_wheel(self.folder / "theirs", kind))
+        elif place == "cwd":
+            write_user_code(self.cwd, kind)
+        else:
+            write_user_code(self.folder / "theirs", kind)
+            if place == "PYTHONPATH":
+                self.env["PYTHONPATH"] = str(self.folder / "theirs")
+            else:
+                (self.site / "theirs.pth").write_text(str(self.folder / "theirs"))
+
+    def files(self):
+        paths = (path for path in self.site.rglob("*") if "__pycache__" not in path.parts)
+        return {path: path.read_bytes() for path in paths if path.is_file()}
+
+
+@pytest.fixture(scope="module")
+def source(tmp_path_factory):
+    """A copy of the container image's build context, so that building leaves the checkout alone."""
+    folder = tmp_path_factory.mktemp("source")
+    for line in (ROOT / ".dockerignore").read_text().splitlines():
+        path = ROOT / line[1:]
+        if line.startswith("!") and path.is_file():
+            shutil.copy(path, folder)
+        elif line.startswith("!") and path.name in PACKAGES:
+            shutil.copytree(path, folder / path.name, ignore=shutil.ignore_patterns("__pycache__"))
+    return folder
+
+
+@pytest.fixture(scope="module")
+def wheel(source):
+    stale = source / "build/lib/left_by_an_earlier_build.py"
+    stale.parent.mkdir(parents=True)
+    stale.touch()
+    return build("wheel", source)
+
+
+@pytest.fixture(scope="module")
+def editable(source):
+    return build("editable", source)
+
+
+@pytest.fixture
+def environment(tmp_path):
+    return Environment(tmp_path)
+
+
+def test_wheel_has_every_file_and_only_hvlab_at_the_top_level(wheel):
+    files = contents(wheel)
+
+    assert {name for name in files if ".dist-info/" not in name} == {PTH_FILE} | {
+        str(name) if name.parts[0] == "hvlab" else f"hvlab/_packages/{name}"
+        for name, _ in package_files()
+    }
+    assert files[PTH_FILE] == b"hvlab/_packages\n"
+
+
+def test_sdist_builds_the_same_wheel(source, wheel, tmp_path):
+    with tarfile.open(build("sdist", source)) as archive:
+        run("tar", "--extract", "--strip-components=1", "--file", archive.name, cwd=tmp_path)
+
+    assert contents(build("wheel", tmp_path)) == contents(wheel)
+
+
+def test_mypy_finds_every_module():
+    from mypy.main import process_options
+
+    settings = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["mypy"]
+    sources, _ = process_options(["--config-file", str(ROOT / "pyproject.toml")])
+
+    assert settings["strict"]
+    assert {Path(source.path).resolve() for source in sources} >= {
+        path for _, path in package_files() if path.suffix == ".py"
+    }
+
+
+def test_modules_run_and_import_without_user_packages(wheel, environment):
+    environment.install(wheel)
+
+    for module in ("agent", "coordinator", "san", "cli", "lab", "lab.relay", "lab.containers"):
+        assert "usage" in environment.run("python", "-m", module, "--help").lower()
+    script = "from agent.policies import Policy; import agent; print(agent.__file__)"
+    assert environment.run("python", "-c", script).startswith(str(environment.site / "hvlab"))
+
+
+def test_wheel_and_checkout_agree_on_the_container_image(wheel, environment):
+    environment.install(wheel)
+    script = "from lab.containers import image; print(image.made_of())"
+
+    assert environment.run("python", "-c", script) == run(sys.executable, "-c", script, cwd=ROOT)
+
+
+@pytest.mark.parametrize("first", ["hvlab", "theirs"])
+def test_install_and_uninstall_leave_the_other_project_intact(first, wheel, environment, tmp_path):
+    wheels = {"hvlab": wheel, "theirs": user_wheel(tmp_path / "theirs", "package")}
+    environment.install(wheels.pop(first))
+    before = environment.files()
+    ((second, second_wheel),) = wheels.items()
+
+    environment.install(second_wheel)
+    assert environment.files().items() > before.items()
+    environment.uninstall(second)
+    assert environment.files() == before
+
+
+CLASHES = [
+    ("wheel", "PYTHONPATH", "package"),
+    ("wheel", "PYTHONPATH", "module"),
+    ("wheel", "cwd", "package"),
+    ("wheel", "cwd", "module"),
+    ("wheel", "site-packages", "package"),
+    ("wheel", "site-packages", "module"),
+    ("wheel", "pth", "package"),
+    ("editable", "PYTHONPATH", "package"),
+]
+
+
+@pytest.fixture(params=CLASHES, ids="-".join)
+def clashing(request, environment):
+    """An environment with hvlab and with user code under all of our generic names."""
+    install, place, kind = request.param
+    environment.install(request.getfixturevalue(install))
+    environment.add_user_code(place, kind)
+    return environment
+
+
+def test_command_and_its_children_ignore_user_packages(clashing):
+    (clashing.cwd / "policy.py").write_text(POLICY)
+    (clashing.cwd / "lab.yaml").write_text(TOPOLOGY)
+
+    def hvlab(*args):
+        return clashing.run("hvlab", *args)
+
+    try:
+        hvlab("up", "lab.yaml", "--relay")
+        hvlab("vm", "create", "vm1", "--node", "node1", "--memory", "16MiB")
+        moved = hvlab("migrate", "vm1", "--to", "node3", "--policy", "user.at-once", "--json")
+        hvlab("fault", "kill", "node2")
+        hvlab("fault", "restart", "node2")
+    finally:
+        hvlab("down", "--all")
+
+    assert json.loads(moved)["outcome"] == "completed"
+    assert clashing.import_log.read_text() == ""
+
+
+def test_pytest_run_gets_a_lab_and_the_user_packages(clashing):
+    (clashing.cwd / "test_theirs.py").write_text(USER_TEST)
+
+    assert "1 passed" in clashing.run("python", "-m", "pytest", "-p", "no:cacheprovider")
+    # Each was imported once, by the user's test, and by none of our processes.
+    assert clashing.import_log.read_text().split() == GENERIC_NAMES
+
+
+HELPERS = """
+import sys
+from pathlib import Path
+from hvlab._root import ROOT
+sys.path.insert(0, str(ROOT))
+from lab.bench.storage import initiators
+from lab.chaos.guard import guarded
+from lab.home import Home
+with guarded(Home(Path("home"))), initiators.own(Path()) as place:
+    print(place.port)
+"""
+
+
+def test_helper_processes_ignore_user_packages(wheel, environment):
+    """The reaper of `hvlab chaos`, the SAN of `hvlab bench` and the process pool of `hvlab sim`."""
+    environment.install(wheel)
+    environment.add_user_code("PYTHONPATH", "package")
+    environment.add_user_code("cwd", "module")
+
+    assert int(environment.run("python", "-c", HELPERS)) > 0
+    environment.run("hvlab", "sim", "--seeds", "4")
+    assert environment.import_log.read_text() == ""
