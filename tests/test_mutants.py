@@ -65,6 +65,7 @@ def test_the_same_story_is_green_without_a_mutant(drill: Drill) -> None:
     ],
     ids=lambda call: call.__name__,
 )
+@pytest.mark.slow
 def test_who_does_not_know_what_is_broken_finds_it_soon(mutant: Mutant) -> None:
     found = hunting.hunt(mutant)
 

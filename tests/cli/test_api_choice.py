@@ -13,6 +13,7 @@ from tests.cli.fake_api import FakeApi, error, serving
 from tests.cli.test_commands import VM
 
 
+@pytest.mark.live
 def test_without_an_api_it_is_exit_code_3() -> None:
     with serving(FakeApi()) as gone:
         url = gone.url
@@ -42,6 +43,7 @@ def test_of_several_coordinators_the_one_that_leads_is_asked(api: FakeApi) -> No
         assert call(f"{api.url},{leader.url}", "vm", "list", "--json").data == [VM]
 
 
+@pytest.mark.live
 def test_a_password_in_the_url_is_for_the_server_and_for_nobody_else() -> None:
     with serving(FakeApi()) as api:
         url = api.url.replace("//", "//op:s%C3%A9cret@")

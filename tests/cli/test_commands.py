@@ -257,6 +257,7 @@ class Impatient(FakeApi):
         return await super().answer(request)
 
 
+@pytest.mark.live
 def test_ctrl_c_cancels_the_migration_and_says_how_it_ended() -> None:
     with serving(Impatient()) as api:
         migrating(api, attempt(attempt=3, live=live("S5", 100)))
@@ -270,6 +271,7 @@ def test_ctrl_c_cancels_the_migration_and_says_how_it_ended() -> None:
     assert signal.getsignal(signal.SIGINT) is signal.default_int_handler
 
 
+@pytest.mark.live
 def test_a_cancel_that_comes_too_late_shows_how_it_ended() -> None:
     with serving(Impatient(outcome="completed")) as api:
         migrating(api, attempt(attempt=3, live=live("S12")))

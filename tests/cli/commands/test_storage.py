@@ -204,6 +204,7 @@ class Impatient(FakeApi):
         return await super().answer(request)
 
 
+@pytest.mark.live
 def test_ctrl_c_that_is_too_late_for_a_move_of_storage_shows_how_it_ended() -> None:
     with serving(Impatient()) as api:
         api.say("POST /vms/sql01/move-storage", (202, {"vm": "sql01", "move": 1}))

@@ -23,6 +23,7 @@ def commands(app: typer.Typer) -> set[str]:
     return {*typer.main.get_group(app).commands}
 
 
+@pytest.mark.live
 def test_a_command_loads_nothing_that_it_does_not_need() -> None:
     told = subprocess.run(
         [sys.executable, "-c", SAYS_WHAT_IS_LOADED], capture_output=True, text=True, check=True

@@ -33,6 +33,7 @@ def calm() -> bytes:
 
 @pytest.mark.parametrize("fault", ONE_OF)
 @pytest.mark.parametrize("story", STORIES, ids=lambda story: story.name)
+@pytest.mark.slow
 def test_one_fault_at_any_point_leaves_one_running_copy(story, fault):
     explorer = Explorer(lambda world: story.is_open(world) and not _only_beats(world))
     explorer.explore(story.begin(), ONE_OF[fault])

@@ -59,6 +59,7 @@ def test_a_node_has_addresses_on_its_own_networks_only_and_the_api_is_where_clie
     assert layout.api_addresses["coordinator"] == "127.10.2.250"
 
 
+@pytest.mark.live
 def test_labs_of_one_home_get_different_octets_while_they_start(home: Home) -> None:
     demo = builtin("demo")
     with home.starting("one"), home.starting("two"):
@@ -68,6 +69,7 @@ def test_labs_of_one_home_get_different_octets_while_they_start(home: Home) -> N
     assert first.api_addresses != second.api_addresses
 
 
+@pytest.mark.live
 def test_an_octet_is_free_again_when_it_is_given_back_or_its_lab_is_gone(home: Home) -> None:
     demo = builtin("demo")
     marks = home.root / "octets"
@@ -82,6 +84,7 @@ def test_an_octet_is_free_again_when_it_is_given_back_or_its_lab_is_gone(home: H
     assert list(marks.iterdir()) == []
 
 
+@pytest.mark.live
 def test_an_octet_on_which_a_port_is_in_use_is_passed_over(home: Home) -> None:
     demo = builtin("demo")
     octet = take(home, demo)
@@ -95,6 +98,7 @@ def test_an_octet_on_which_a_port_is_in_use_is_passed_over(home: Home) -> None:
     ("which", "kind"),
     [("heartbeat", "UDP"), ("control", "TCP"), ("migration", "TCP"), ("api", "TCP")],
 )
+@pytest.mark.live
 def test_a_port_that_is_in_use_on_all_addresses_is_named(home: Home, which: str, kind: str) -> None:
     transport = socket.SOCK_DGRAM if kind == "UDP" else socket.SOCK_STREAM
     with socket.socket(socket.AF_INET, transport) as taken:
@@ -110,6 +114,7 @@ def test_a_port_that_is_in_use_on_all_addresses_is_named(home: Home, which: str,
     assert list((home.root / "octets").iterdir()) == []
 
 
+@pytest.mark.live
 def test_ports_of_udp_and_tcp_do_not_get_into_each_others_way() -> None:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as taken:
         taken.bind(("127.0.0.1", 0))
@@ -118,6 +123,7 @@ def test_ports_of_udp_and_tcp_do_not_get_into_each_others_way() -> None:
         assert first_in_use([("UDP", "127.0.0.2", port), ("UDP", "127.0.0.1", 0)]) is None
 
 
+@pytest.mark.live
 def test_an_address_that_cannot_be_had_is_one_sentence() -> None:
     with pytest.raises(LabError, match=r"cannot use TCP port 80 of 192\.0\.2\.1"):
         first_in_use([("TCP", "192.0.2.1", 80)])

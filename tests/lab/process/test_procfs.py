@@ -57,6 +57,7 @@ def test_a_signal_never_reaches_a_later_process_of_the_same_pid() -> None:
     assert not send(earlier, signal.SIGKILL)
 
 
+@pytest.mark.live
 def test_a_dead_process_and_a_pid_that_nobody_has_are_gone() -> None:
     pid = os.fork()
     if pid == 0:
@@ -72,6 +73,7 @@ def test_a_dead_process_and_a_pid_that_nobody_has_are_gone() -> None:
     assert not send(zombie.process, signal.SIGTERM)
 
 
+@pytest.mark.live
 def test_nobody_is_the_family_of_a_process_whose_pid_is_somebody_elses_now() -> None:
     before = {process.pid for process in family(me())}
     pid = os.fork()
@@ -90,6 +92,7 @@ def test_the_machine_says_its_boot_and_its_memory() -> None:
     assert machine_memory_bytes() > 2**20
 
 
+@pytest.mark.live
 def test_every_new_process_is_told_by_a_new_pid() -> None:
     before = newest_pid()
     subprocess.run(["true"], check=True)

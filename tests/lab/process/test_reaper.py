@@ -1,5 +1,7 @@
 from pathlib import Path
 
+import pytest
+
 from lab.fabric.loopback import Loopback
 from lab.home import Home
 from lab.process.reaper import Keeper
@@ -8,6 +10,7 @@ from lab.topology.topology import parse_topology
 TOPOLOGY = parse_topology("name: lab\nnetworks: {lan: {subnet: 10.0.1.0/24}}\nnodes: {node1: {}}\n")
 
 
+@pytest.mark.live
 async def test_of_a_start_that_was_killed_between_networks_and_programs_nothing_is_left(
     tmp_path: Path,
 ) -> None:

@@ -6,6 +6,8 @@ import sys
 from dataclasses import asdict
 from pathlib import Path
 
+import pytest
+
 from agent.vm.io.control_block import ControlBlock
 from lab.home import LabRecord, NodeRecord
 from lab.process.procfs import Process, stat
@@ -46,6 +48,7 @@ while True:
 """
 
 
+@pytest.mark.live
 def test_a_worker_that_closes_a_file_while_it_is_looked_at_is_found(tmp_path: Path) -> None:
     control, memory = ControlBlock.create("vm1"), memfd_create("vm-vm1")
     forks = ["sh", "-c", """sh -c '"$0" -c "$1" & wait' "$0" "$1" & wait"""]
@@ -69,6 +72,7 @@ def test_a_worker_that_closes_a_file_while_it_is_looked_at_is_found(tmp_path: Pa
     assert [len(found) for found in looks] == [1] * 50
 
 
+@pytest.mark.live
 def test_whoever_an_agent_forks_itself_is_no_second_copy_of_its_vms(tmp_path: Path) -> None:
     """What it starts has all its files open for a moment; here all have them for good."""
     control = ControlBlock.create("vm1")

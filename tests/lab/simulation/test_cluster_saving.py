@@ -83,6 +83,7 @@ class Savers:
 
 
 @pytest.mark.parametrize("seed", range(6))
+@pytest.mark.slow
 def test_saved_ledgers_run_once_and_lose_nothing(seed: int) -> None:
     savers = Savers(seed)
     savers.prepare()

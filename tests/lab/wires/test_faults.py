@@ -70,6 +70,7 @@ def test_a_lab_without_anything_between_its_programs_says_how_to_get_it(lab: Lab
         wanted(replace(lab, fabric="loopback"), "n1")
 
 
+@pytest.mark.live
 def test_on_loopback_only_networks_behind_the_relay_and_ports_of_programs_can_be_cut(
     lab: LabRecord,
 ) -> None:

@@ -138,6 +138,7 @@ steps = st.tuples(
 
 @settings(max_examples=40, deadline=None)
 @given(story=st.lists(steps, max_size=12))
+@pytest.mark.slow
 def test_nothing_is_given_away_while_a_departed_life_can_write(
     story: list[tuple[str, str, float]],
 ) -> None:

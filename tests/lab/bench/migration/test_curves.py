@@ -20,6 +20,7 @@ def found() -> Curves:
     return curves
 
 
+@pytest.mark.live
 def test_what_a_wire_asks_for_grows_with_the_memory_and_falls_with_the_rate() -> None:
     curves = found()
     rate, memory, *busy = curves.causes
@@ -42,6 +43,7 @@ def test_each_cause_has_its_rows_and_a_picture_of_its_own() -> None:
     assert all(svg.startswith("<svg") for svg, _ in told.pictures)
 
 
+@pytest.mark.live
 def test_programs_that_count_have_one_processor_and_end_with_their_measurement() -> None:
     processor = min(os.sched_getaffinity(0))
     before = children()
