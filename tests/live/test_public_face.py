@@ -14,7 +14,7 @@ from lab.polling import until
 from lab.process.procfs import everybody
 
 ROOT = Path(__file__).parent.parent.parent
-WHEEL_OF = ("agent", "coordinator", "hvlab", "lab", "protocol", "san", "cli")
+WHEEL_OF = ("agent", "coordinator", "hvlab", "lab", "protocol", "san", "cli", "shell")
 WITHIN_S = 180.0
 HOLDER = """
 from hvlab import Lab

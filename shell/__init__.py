@@ -1,0 +1,1 @@
+"""Keeps `python -m shell` working as an alias of `python -m cli`. The code is in cli/."""
