@@ -17,7 +17,7 @@ from agent.witness.record import WitnessRecord
 from protocol import messages
 from protocol.installation import Installation
 from protocol.messages import FromAgent, HeartbeatMessage, MigrationMessage
-from protocol.migration_options import Travel
+from protocol.migration_options import MigrationOptions
 from protocol.names import (
     AttemptId,
     ClusterId,
@@ -65,7 +65,7 @@ class Persist:
 
 
 @dataclass(frozen=True, slots=True)
-class Tell:
+class SendToCoordinator:
     """Say it to the coordinator, if the link stands; otherwise it is lost, and the core knows
     (LinkDown).
     """
@@ -214,7 +214,7 @@ class Connect:
     target: Member
     networks: tuple[NetworkName, ...]
     token: str
-    travel: Travel
+    travel: MigrationOptions
     certificate: bytes = b""
     """The target's; only to who shows it the token is told, where pages travel encrypted."""
 
@@ -246,7 +246,7 @@ class SendLastPages:
 
 
 @dataclass(frozen=True, slots=True)
-class SayToPeer:
+class SendToPeer:
     """Say it to the other end of the attempt on stream 0."""
 
     attempt: AttemptId
@@ -356,7 +356,7 @@ class Rejoin:
 
 
 @dataclass(frozen=True, slots=True)
-class Note:
+class Log:
     """A line for the agent's log: the core's story, at the moment it happens."""
 
     level: str
@@ -367,7 +367,7 @@ class Note:
 
 Action = (
     Persist
-    | Tell
+    | SendToCoordinator
     | CloseLink
     | SendBeat
     | ReadWitness
@@ -387,7 +387,7 @@ Action = (
     | AwaitSource
     | SendRound
     | SendLastPages
-    | SayToPeer
+    | SendToPeer
     | Reserve
     | DigestMemory
     | OpenStorage
@@ -398,7 +398,7 @@ Action = (
     | CloseAttempt
     | Announce
     | Rejoin
-    | Note
+    | Log
     | PullAction
     | SaveAction
     | TransferAction

@@ -6,16 +6,16 @@ from agent import events
 from agent.actions import (
     Action,
     CloseLink,
+    Log,
     NodeRecord,
-    Note,
     ObserveGuests,
     Persist,
     Rejoin,
+    SendToCoordinator,
     SetLease,
-    Tell,
 )
 from agent.config import AgentConfig
-from agent.events import BeatReceived, Event, Tick, Told, WitnessEvent
+from agent.events import BeatReceived, Event, MessageReceived, Tick, WitnessEvent
 from agent.forecast import sampling
 from agent.membership.authority import refusal, silence_max_s
 from agent.membership.heartbeat import Heartbeats
@@ -25,7 +25,7 @@ from agent.membership.timeout import Patience
 from agent.membership.views import Verdict, Views
 from agent.memory import image_cache
 from agent.migration.attempts import Attempts
-from agent.migration.context import DeadlinePassed, Here, LeaderHeard
+from agent.migration.context import DeadlinePassed, LeaderHeard, NodeContext
 from agent.storage.events import DiskEvent
 from agent.storage.machine import Storage
 from agent.storage.reports import Said
@@ -162,13 +162,13 @@ class AgentCore:
         match event:
             case Tick():
                 return self._time_passed(now)
-            case Told(message):
+            case MessageReceived(message):
                 return self._told(message, now)
             case events.LinkUp():
                 self._lose_leader()
                 self._is_linked = True
                 self._witness_told = self.carrier.status(now)
-                return [Tell(self._hello(now))]
+                return [SendToCoordinator(self._hello(now))]
             case events.LinkDown():
                 self._lose_leader()
                 self.shelf.link_lost()
@@ -206,7 +206,7 @@ class AgentCore:
             case events.GuestObserved() | image_cache.ImagesKept():
                 return self.vms.observed(event)
             case events.Answered(answer):
-                return [Tell(answer)]
+                return [SendToCoordinator(answer)]
             case BeatReceived():
                 return [*self._beat_received(event, now)]
             case _ if isinstance(event, DiskEvent):
@@ -238,9 +238,9 @@ class AgentCore:
     def _told(self, message: ToAgent, now: float) -> Outcome:
         match message:
             case TurnedAway(reason):
-                return [Note("warning", reason), CloseLink(reason)]
+                return [Log("warning", reason), CloseLink(reason)]
         if refused := refusal(message, self.record, self.incarnation, self._leader):
-            note = Note("warning", refused.reason)
+            note = Log("warning", refused.reason)
             return self._hang_up(refused.reason) if refused.hangs_up else [note]
         self._silence.since_s = now
         match message:
@@ -249,7 +249,7 @@ class AgentCore:
             case ProposeView(term=term, view=view):
                 return self._view_proposed(term, view, now)
             case Ping(seq=seq):
-                pong = Tell(self._pong(seq, now))
+                pong = SendToCoordinator(self._pong(seq, now))
                 again = self._storage_again() if seq % REPORT_EVERY_PINGS == 0 else []
                 return [pong, *([ObserveGuests()] if self.vms.vms else []), *again]
             case StartVm(vm=vm, epoch=epoch, spec=spec):
@@ -277,7 +277,7 @@ class AgentCore:
                 reason = f"Node {self.config.node} was evicted from cluster {cluster}."
                 return [*self._persist(forgotten(self.record)), *self._leave(reason)]
             case FailVm(vm=vm) if self.attempts.moves(vm):
-                return [Note("warning", f"{vm} is not made to fail: a migration decides about it.")]
+                return [Log("warning", f"{vm} is not made to fail: a migration decides about it.")]
             case FailVm(vm=vm, epoch=epoch):
                 return self.attempts.stop(vm, epoch, now, "The coordinator found it failed.")
             case MoveStorage() | StorageDecided():
@@ -323,7 +323,7 @@ class AgentCore:
 
     def _hang_up(self, reason: str) -> Outcome:
         self._lose_leader()
-        return [Note("warning", reason), CloseLink(reason)]
+        return [Log("warning", reason), CloseLink(reason)]
 
     def _lose_leader(self) -> None:
         self._leader = None
@@ -341,13 +341,13 @@ class AgentCore:
             case Verdict.PENDING:
                 return self._adopt_ready(now)
             case Verdict.ADOPTED:
-                return [Tell(self._view_acked())]
+                return [SendToCoordinator(self._view_acked())]
             case Verdict.LEFT_OUT | Verdict.NOT_IN_YET:
                 # A leader shows a view to its members and to those whom it left out, and to nobody
                 # else: this life was in one that held, even if its word of that never came.
                 return self._leave(f"View {view.number} leaves {self.incarnation} out.")
             case Verdict.DIFFERS:
-                return [Note("error", f"View {view.number} is not the one that was acknowledged.")]
+                return [Log("error", f"View {view.number} is not the one that was acknowledged.")]
             case Verdict.OLD:
                 return []
 
@@ -361,9 +361,9 @@ class AgentCore:
         self.heartbeats.live_by(view, self._cluster_id(), self.record.timing, now)
         record = replace(self.record, view=view.number, votes=view.votes)
         names = ", ".join(member.node for member in view.members)
-        note = Note("info", f"Living by view {view.number}: {names}.")
+        note = Log("info", f"Living by view {view.number}: {names}.")
         lived = [*self._persist(record), *self.storage.live_by(view), note]
-        return [*lived, Tell(self._view_acked()), *self.attempts.live_by(view, now)]
+        return [*lived, SendToCoordinator(self._view_acked()), *self.attempts.live_by(view, now)]
 
     def _off_s(self) -> float:
         """When guests that are paused for want of a lease are turned off. A node without guests has
@@ -375,7 +375,7 @@ class AgentCore:
 
     def _leave(self, reason: str) -> Outcome:
         self._is_over = True
-        return [SetLease(NO_LEASE), Note("warning", reason), Rejoin(reason)]
+        return [SetLease(NO_LEASE), Log("warning", reason), Rejoin(reason)]
 
     def _put_lease(self, out: list[Action]) -> None:
         if self.heartbeats.lease_end_s > self._lease_told_s and not self._is_over:
@@ -402,9 +402,9 @@ class AgentCore:
                 self.carrier.written(event, now)
         self.heartbeats.carry(self.carrier.usable_until_s, now)
         if reason:
-            return [Note("warning", f"The witness cannot be used: {reason}.")]
+            return [Log("warning", f"The witness cannot be used: {reason}.")]
         if view is not None and not did_vouch and self.carrier.vouches_for(view):
-            return [Tell(self._view_acked())] if self._leader is not None else []
+            return [SendToCoordinator(self._view_acked())] if self._leader is not None else []
         return []
 
     def _put_witness(self, out: list[Action], now: float) -> None:
@@ -413,7 +413,7 @@ class AgentCore:
         if self._is_over or not self._is_linked or status is None or status == self._witness_told:
             return
         self._witness_told = status
-        out.append(Tell(self._witness_changed(status)))
+        out.append(SendToCoordinator(self._witness_changed(status)))
 
     # ---- reports to the coordinator
 
@@ -480,10 +480,10 @@ class AgentCore:
             case Stopped(vm, epoch, reason, saved):
                 return VmStopped(cluster, term, incarnation, vm, epoch, reason, saved)
 
-    def _attempt_context(self, vm: VmName) -> Here:
+    def _attempt_context(self, vm: VmName) -> NodeContext:
         """What the machines of attempts may know of their node."""
         found = self.vms.vms.get(vm)
-        return Here(
+        return NodeContext(
             self._cluster_id(),
             self.record.highest_term,
             self.incarnation,
@@ -501,10 +501,14 @@ class AgentCore:
         for item in outcome:
             match item:
                 case Started() | Stopped():
-                    out.append(Tell(self._vm_report(item)))
+                    out.append(SendToCoordinator(self._vm_report(item)))
                 case Said():
                     term = self.record.highest_term
-                    out.append(Tell(item.addressed(self._cluster_id(), term, self.incarnation)))
+                    out.append(
+                        SendToCoordinator(
+                            item.addressed(self._cluster_id(), term, self.incarnation)
+                        )
+                    )
                 case _:
                     out.append(item)
         return out
@@ -527,7 +531,7 @@ class AgentCore:
         keeps_it = self.record.cluster is not None and order.clustering is False
         after = before.changed(None if keeps_it else order.clustering, dict(order.ways))
         who = (order.cluster, order.term, order.incarnation, order.request)
-        told = Tell(InstallationChanged(*who, after))
+        told = SendToCoordinator(InstallationChanged(*who, after))
         if after == before:
             return [told]
         self.record = replace(self.record, installation=after)

@@ -39,7 +39,7 @@ class LinkDown:
 
 
 @dataclass(frozen=True, slots=True)
-class Told:
+class MessageReceived:
     """The coordinator said `message`."""
 
     message: ToAgent
@@ -386,7 +386,7 @@ Event = (
     Tick
     | LinkUp
     | LinkDown
-    | Told
+    | MessageReceived
     | BeatReceived
     | WitnessEvent
     | CopyEvent

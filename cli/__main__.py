@@ -2,7 +2,7 @@
 
 from cli.app import build
 from cli.errors import ShellError
-from cli.io.runner import LiveDesk, main
+from cli.io.runner import LiveRunner, main
 
 if __name__ == "__main__":
-    main(build, LiveDesk(), (ShellError,))
+    main(build, LiveRunner(), (ShellError,))

@@ -6,7 +6,7 @@ from typing import Annotated
 
 import typer
 
-from cli.session import desk_of
+from cli.session import get_runner
 
 FAMILIES: Mapping[str, Sequence[str]] = {
     "cli.commands.status": ("status",),
@@ -40,7 +40,7 @@ def choose(
 ) -> None:
     """What is said before the command counts for it."""
     if cluster is not None:
-        desk_of(ctx).choose(cluster)
+        get_runner(ctx).choose(cluster)
 
 
 def build(word: str = "", families: Mapping[str, Sequence[str]] = FAMILIES) -> typer.Typer:

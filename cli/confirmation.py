@@ -4,16 +4,16 @@ A script, or whoever reads --json, is not asked: it must have said it in the cal
 """
 
 from cli.errors import BadWords
-from cli.session import Call, Desk
+from cli.session import Call, CommandRunner
 
 OATH = "no other node runs"
 
 
-def confirm(desk: Desk, call: Call, yes: bool, what: str, name: str) -> None:
+def confirm(runner: CommandRunner, call: Call, yes: bool, what: str, name: str) -> None:
     """Go on only with --yes, or if the person types `name`."""
     if yes:
         return
-    answer = desk.typed(call, f"{what} Type {name} to go on:")
+    answer = runner.typed(call, f"{what} Type {name} to go on:")
     if answer is None:
         raise BadWords(f"{what} Say --yes if that is meant")
     if answer != name:
@@ -32,11 +32,11 @@ WRITERS = (
 
 
 def swear(
-    desk: Desk, call: Call, oath: str | None, words: str = OATH, warning: str = HALVES
+    runner: CommandRunner, call: Call, oath: str | None, words: str = OATH, warning: str = HALVES
 ) -> None:
     """Go on only with the oath's very words."""
     if oath is None:
-        oath = desk.typed(call, f"{warning} {words}\n>")
+        oath = runner.typed(call, f"{warning} {words}\n>")
         if oath is None:
             raise BadWords(f'forcing needs an oath: say --confirm "{words}" if it is true')
     if " ".join(oath.lower().split()).rstrip(".") != words:

@@ -64,13 +64,13 @@ class BadRequest(Declined):
     exit_code = OFF
 
 
-def declined(status: int, code: str, sentence: str, body: Mapping[str, Any]) -> ShellError:
+def declined(status: int, code: str, message: str, body: Mapping[str, Any]) -> ShellError:
     """The error for an answer of the API that is not a success."""
     if status == 422:
-        return BadRequest(status, code, sentence, body)
+        return BadRequest(status, code, message, body)
     if status >= 500 and status != 503:
-        return Inconclusive(sentence)
-    return Declined(status, code, sentence, body)
+        return Inconclusive(message)
+    return Declined(status, code, message, body)
 
 
 def as_data(error: Exception) -> dict[str, Any]:

@@ -119,7 +119,7 @@ class Session(Protocol):
 Command = Callable[[Session], Awaitable[int]]
 
 
-class Desk(Protocol):
+class CommandRunner(Protocol):
     """Who carries commands out: finds the lab, opens a session, ends with the exit code."""
 
     def run(self, call: Call, command: Command) -> None: ...
@@ -131,10 +131,10 @@ class Desk(Protocol):
         """What the person answers; None where nobody can be asked (a script, a pipe)."""
 
 
-def desk_of(context: typer.Context) -> Desk:
+def get_runner(context: typer.Context) -> CommandRunner:
     """The desk that the program put into its context."""
-    desk: Desk = context.find_root().obj
-    return desk
+    runner: CommandRunner = context.find_root().obj
+    return runner
 
 
 def examples(*lines: str) -> str:

@@ -42,8 +42,8 @@ from coordinator.requests import Declined, ForceQuorum, Request, Unknown
 from coordinator.status.snapshot import Picture, picture_of
 from coordinator.storage.disks.reconciler import DiskWatch
 from coordinator.store.interface import Result
-from coordinator.txn.context import Desk, Tell
-from coordinator.txn.state import Scene
+from coordinator.txn.context import CoreContext, LogEvents
+from coordinator.txn.state import CoreState
 from coordinator.txn.writer import Dropped, Lost, Outcome, Written
 from protocol.messages import (
     CopyKept,
@@ -61,26 +61,26 @@ class CoordinatorCore:
     """Feed it events, carry out the actions in their order, give it a Tick when `wake_at` comes."""
 
     def __init__(self, config: CoordinatorConfig, now: float) -> None:
-        self._desk = Desk(Scene(config, now))
+        self._context = CoreContext(CoreState(config, now))
         self._leading = Leading()
-        self._tending = Tending(self._desk)
-        self._conductor = Conductor(self._desk)
-        self._draining = Draining(self._desk)
-        self._failback = Failback(self._desk)
-        self._networks = NetworkWatch(self._desk)
-        self._storage = DiskWatch(self._desk, self._tending)
-        self._aftermath = Aftermath(self._desk, self._tending, self._conductor, self._draining)
+        self._tending = Tending(self._context)
+        self._conductor = Conductor(self._context)
+        self._draining = Draining(self._context)
+        self._failback = Failback(self._context)
+        self._networks = NetworkWatch(self._context)
+        self._storage = DiskWatch(self._context, self._tending)
+        self._aftermath = Aftermath(self._context, self._tending, self._conductor, self._draining)
         self._reception = Reception(
-            self._desk, self._tending, self._conductor, self._aftermath, self._storage
+            self._context, self._tending, self._conductor, self._aftermath, self._storage
         )
-        self._revival = Revival(self._desk, self._reception.greet)
+        self._revival = Revival(self._context, self._reception.greet)
         self._copies = CopyKeeper()
         guests = self._conductor.tick, self._tending.all, self._aftermath.waiting.tick
         moves = self._draining.tick, self._failback.tick
         self._looks = (*guests, *moves, self._networks.tick, self._storage.tick)
         self._ping_at = float("inf")
         self._ping_seq = 0
-        self._resigned: entries.Note | None = None
+        self._resigned: entries.LogEntry | None = None
         self._store_heard_at = now
         """When the store last confirmed that this coordinator's term stands."""
 
@@ -88,14 +88,14 @@ class CoordinatorCore:
 
     def begin(self, now: float) -> tuple[Action, ...]:
         """Start on the way to lead. Comes first, once."""
-        self._desk.scene.now = now
-        self._leading.take_term(self._desk, at_least=1)
+        self._context.state.now = now
+        self._leading.take_term(self._context, at_least=1)
         return self._taken()
 
     def handle(self, event: Event, now: float) -> tuple[Action, ...]:
         """Everything that changes this coordinator goes through here."""
-        scene = self._desk.scene
-        scene.now = max(now, scene.now)
+        state = self._context.state
+        state.now = max(now, state.now)
         match event:
             case Said(link, message):
                 self._said(link, message)
@@ -106,17 +106,17 @@ class CoordinatorCore:
             case Asked(request, body):
                 self._asked(request, body)
             case LinkClosed(link):
-                scene.agents.forget(link)
-                self._desk.look = True
+                state.agents.forget(link)
+                self._context.look = True
             case TermTaken(work, term):
-                self._leading.term_taken(work, term, self._desk)
+                self._leading.term_taken(work, term, self._context)
             case RowsRead(work, rows):
-                self._leading.rows_read(work, rows, self._desk)
+                self._leading.rows_read(work, rows, self._context)
                 self._gather()
             case StoreFailed(work):
-                self._leading.store_failed(work, self._desk)
+                self._leading.store_failed(work, self._context)
             case Met(neighbours):
-                scene.neighbours = neighbours
+                state.neighbours = neighbours
             case _:
                 assert_never(event)
         return self._taken()
@@ -124,13 +124,15 @@ class CoordinatorCore:
     def wake_at(self) -> float:
         """When it wants the next Tick; infinity if never."""
         if not self._leading.leads:
-            repeat_at = self._desk.pen.wake_at() if self._revival.is_importing else float("inf")
+            repeat_at = (
+                self._context.writer.wake_at() if self._revival.is_importing else float("inf")
+            )
             return min(self._leading.retry_at, self._leading.ask_at, repeat_at)
-        return min(self._ping_at, self._desk.pen.wake_at())
+        return min(self._ping_at, self._context.writer.wake_at())
 
     def picture(self) -> Picture:
         """What there is to see now; later events do not change it."""
-        return picture_of(self._desk.scene, self._leading.phase, self._conductor.attempts)
+        return picture_of(self._context.state, self._leading.phase, self._conductor.attempts)
 
     @property
     def leads(self) -> bool:
@@ -147,14 +149,14 @@ class CoordinatorCore:
 
     @property
     def term(self) -> Term:
-        return self._desk.scene.term
+        return self._context.state.term
 
     def _taken(self) -> tuple[Action, ...]:
         """All that is to be done now; what goes to the store goes with it."""
-        if self._leading.leads and self._desk.look:
+        if self._leading.leads and self._context.look:
             self._look()
         self._write()
-        return self._desk.taken()
+        return self._context.taken()
 
     # ---- the store
 
@@ -164,45 +166,45 @@ class CoordinatorCore:
         return self._leading.leads or self._revival.is_importing
 
     def _write(self) -> None:
-        desk = self._desk
-        while not desk.pen.idle and self._may_write:
-            works = desk.works
-            outcomes, action = desk.pen.take(desk.scene, desk.new_work())
+        context = self._context
+        while not context.writer.idle and self._may_write:
+            works = context.works
+            outcomes, action = context.writer.take(context.state, context.new_work())
             if action is None and not outcomes:
-                desk.works = works
+                context.works = works
                 return
             if action is not None:
-                desk.out.append(action)
+                context.out.append(action)
             self._came_of(outcomes)
             if action is not None:
                 return
 
     def _answered(self, work: WorkId, result: Result) -> None:
-        self._leading.term_checked(work, result, self._desk)
+        self._leading.term_checked(work, result, self._context)
         if self._leading.phase is Phase.DEPOSED:
             self._depose()
         if self._may_write:
-            self._came_of(self._desk.pen.answered(work, result, self._desk.scene))
+            self._came_of(self._context.writer.answered(work, result, self._context.state))
 
     def _came_of(self, outcomes: Sequence[Outcome]) -> None:
-        scene = self._desk.scene
+        state = self._context.state
         for outcome in outcomes:
             match outcome:
-                case Written(plan, draft):
-                    self._store_heard_at = scene.now
-                    self._aftermath.written(plan, draft)
-                    self._storage.written(plan, draft)
+                case Written(plan, write_set):
+                    self._store_heard_at = state.now
+                    self._aftermath.written(plan, write_set)
+                    self._storage.written(plan, write_set)
                     if self._revival.is_done(plan) or isinstance(plan, removing.RemoveAll):
-                        self._resign(None, int(scene.term) + 1)  # and lead by what it has now
+                        self._resign(None, int(state.term) + 1)  # and lead by what it has now
                         return
                     if isinstance(plan, Form | Configure):
                         # Planned with no cluster's clocks: a short lease may end before.
-                        self._ping_at = min(self._ping_at, scene.now + scene.book.timing.delay_s)
+                        self._ping_at = min(self._ping_at, state.now + state.cache.timing.delay_s)
                 case Dropped(plan, why):
                     self._aftermath.dropped(plan, why)
                     self._revival.dropped(plan)
                     if isinstance(plan, force.Force):
-                        self._resign(None, int(scene.term) + 1)
+                        self._resign(None, int(state.term) + 1)
                         return
                 case Lost():
                     self._leading.depose()
@@ -213,119 +215,121 @@ class CoordinatorCore:
 
     def _gather(self) -> None:
         if self._leading.may_look and self._revival.holds_back(self._leading.force is not None):
-            self._leading.ask_at = self._desk.scene.now + self._desk.scene.book.timing.delay_s
+            self._leading.ask_at = (
+                self._context.state.now + self._context.state.cache.timing.delay_s
+            )
             return
-        if not self._leading.gathered(self._desk):
+        if not self._leading.gathered(self._context):
             return
-        desk, scene = self._desk, self._desk.scene
-        scene.lead()
-        self._ping_at = self._store_heard_at = scene.now
-        notes = [entries.leader_began(scene.config.leader, scene.term)]
+        context, state = self._context, self._context.state
+        state.lead()
+        self._ping_at = self._store_heard_at = state.now
+        log_entries = [entries.leader_began(state.config.leader, state.term)]
         if self._resigned is not None:
-            notes.insert(0, self._resigned)
+            log_entries.insert(0, self._resigned)
             self._resigned = None
         if self._leading.force is not None:
-            desk.pen.put(self._leading.force, urgent=True)
+            context.writer.put(self._leading.force, urgent=True)
             self._leading.force = None
-        desk.pen.put(Tell(tuple(notes)))
-        leading.start_above_all(desk)
+        context.writer.put(LogEvents(tuple(log_entries)))
+        leading.start_above_all(context)
         self._conductor.resume_all()
-        for agent in list(scene.agents):
+        for agent in list(state.agents):
             self._reception.greet(agent)
-        desk.look = True
+        context.look = True
 
-    def _resign(self, why: entries.Note | None, at_least: int) -> None:
+    def _resign(self, why: entries.LogEntry | None, at_least: int) -> None:
         """Decide nothing more; agents say Hello anew before anything is decided again."""
         self._resigned = why
         self._let_go("the coordinator resigned: say Hello anew")
-        self._leading.check_term(self._desk, at_least)
+        self._leading.check_term(self._context, at_least)
 
     def _depose(self) -> None:
         self._let_go("another coordinator leads")
 
     def _let_go(self, reason: str) -> None:
-        desk = self._desk
-        for plan, begun in desk.pen.clear():
+        context = self._context
+        for plan, begun in context.writer.clear():
             request = plan.request
             if begun:
-                sentence = "The coordinator stopped leading meanwhile: look before you ask again."
-                desk.answer(request, Unknown(sentence))
+                message = "The coordinator stopped leading meanwhile: look before you ask again."
+                context.answer(request, Unknown(message))
             else:
-                desk.answer(request, self._not_now())
+                context.answer(request, self._not_now())
         self._aftermath.give_up_waiting()
         self._revival.begin_anew()
         self._copies.forget()
         self._conductor.attempts.clear()
         self._tending.begin_anew()
         self._storage.begin_anew()
-        desk.out.extend(CloseLink(link, reason) for link in desk.scene.agents.forget_all())
+        context.out.extend(CloseLink(link, reason) for link in context.state.agents.forget_all())
         self._ping_at = float("inf")
 
     def _not_now(self) -> Declined:
         phase = Phase.IDLE if self._leading.leads else self._leading.phase
-        sentence = leading.waiting_for(phase, self._desk.scene, self._revival.waits)
-        return Declined(503, "no-quorum", sentence)
+        message = leading.waiting_for(phase, self._context.state, self._revival.waits)
+        return Declined(503, "no-quorum", message)
 
     def _asked(self, request: RequestId, body: Request) -> None:
         if self._leading.leads:
-            self._desk.pen.put(dispatch.plan_for(request, body))
+            self._context.writer.put(dispatch.plan_for(request, body))
         elif isinstance(body, ForceQuorum) and self._leading.phase is Phase.GATHERING:
-            refusal = force.why_not_forced(self._desk.scene, body)
+            refusal = force.why_not_forced(self._context.state, body)
             if refusal is None:
                 self._leading.force = force.Force(request, body)
                 self._gather()
-            self._desk.answer(None if refusal is None else request, refusal or self._not_now())
+            self._context.answer(None if refusal is None else request, refusal or self._not_now())
         else:
-            self._desk.answer(request, self._not_now())
+            self._context.answer(request, self._not_now())
 
     def _time_passed(self) -> None:
-        self._leading.retry(self._desk)
-        desk, scene = self._desk, self._desk.scene
-        if scene.now >= self._leading.ask_at:
+        self._leading.retry(self._context)
+        context, state = self._context, self._context.state
+        if state.now >= self._leading.ask_at:
             self._gather()
-        if not self._leading.leads or scene.now < self._ping_at:
+        if not self._leading.leads or state.now < self._ping_at:
             return
         self._aftermath.tick()
-        timing = scene.book.timing
-        self._ping_at = max(self._ping_at, scene.now - timing.delay_s) + timing.delay_s
-        if scene.book.cluster is None:
+        timing = state.cache.timing
+        self._ping_at = max(self._ping_at, state.now - timing.delay_s) + timing.delay_s
+        if state.cache.cluster is None:
             self._revival.holds_back()
             return
-        if scene.now - leading.answering_since(scene) > timing.support_s:
-            self._resign(leading.quorum_lost(scene), int(scene.term) + 1)
+        if state.now - leading.answering_since(state) > timing.support_s:
+            self._resign(leading.quorum_lost(state), int(state.term) + 1)
             return
         self._ping_seq += 1
         self._reception.ping(self._ping_seq)
-        desk.look = True
-        if scene.now - self._store_heard_at >= timing.support_s:
-            desk.pen.put(leading.CheckTerm())
-        self._leading.witness.keep(desk)
-        self._copies.keep(desk)
+        context.look = True
+        if state.now - self._store_heard_at >= timing.support_s:
+            context.writer.put(leading.CheckTerm())
+        self._leading.witness.keep(context)
+        self._copies.keep(context)
         for look in self._looks:
             look()
 
     def _look(self) -> None:
         """Whether the membership is to change, or a change has come to hold."""
-        desk = self._desk
-        desk.look = False
-        row = desk.scene.book.view
+        context = self._context
+        context.look = False
+        row = context.state.cache.view
         if row is None:
             return
-        if views.comes_to_hold(desk.scene):
-            desk.pen.put(views.MarkHeld(row.view.number))
-        elif views.wanted(desk.scene) is not None:
-            desk.pen.put(views.ProposeNext())
-        elif (plan := force.revote(desk.scene)) is not None:
-            desk.pen.put(plan)
+        if views.comes_to_hold(context.state):
+            context.writer.put(views.MarkHeld(row.view.number))
+        elif views.wanted(context.state) is not None:
+            context.writer.put(views.ProposeNext())
+        elif (plan := force.revote(context.state)) is not None:
+            context.writer.put(plan)
 
     # ---- agents
 
     def _said(self, link: LinkId, message: FromAgent) -> None:
         if self._leading.phase is Phase.DEPOSED:
-            return self._desk.hang_up(link, "another coordinator leads")
+            return self._context.hang_up(link, "another coordinator leads")
         if isinstance(message, Hello):
             return self._hello(link, message)
-        agent = self._desk.scene.agents.on(link)
+        agent = self._context.state.agents.on(link)
         if agent is None or message.incarnation != agent.incarnation:
             return
         if isinstance(message, WitnessChanged):
@@ -337,20 +341,24 @@ class CoordinatorCore:
             return
         if isinstance(message, NodeAnswer):
             return self._aftermath.told(agent, message)
-        if not agent.welcomed or not self._leading.leads or message.cluster != self._desk.cluster:
+        if (
+            not agent.welcomed
+            or not self._leading.leads
+            or message.cluster != self._context.cluster
+        ):
             return  # it is told again, or asked again, once this coordinator leads
         if isinstance(message, Pong):
             self._pong(agent, message)
         elif isinstance(message, CopyKept):
-            self._copies.told(self._desk, agent, message)
+            self._copies.told(self._context, agent, message)
         else:
             self._reception.told(agent, message)
 
     def _witness_told(self, agent: Agent, status: WitnessStatus) -> None:
-        if not hello_checks.witness_can_be(self._desk.scene, status):
+        if not hello_checks.witness_can_be(self._context.state, status):
             return
         agent.witness = status
-        self._desk.look = True
+        self._context.look = True
         if self._leading.leads:
             self._resign_if_stale(agent)
         else:
@@ -358,41 +366,41 @@ class CoordinatorCore:
 
     def _resign_if_stale(self, agent: Agent) -> None:
         """On a store that is older than what a node knows, all nodes are to be heard first."""
-        scene = self._desk.scene
-        if not staleness.knows_more(scene, agent):
+        state = self._context.state
+        if not staleness.knows_more(state, agent):
             return
-        staleness.learn_numbers(scene)
-        if missing := staleness.unheard(scene):
-            self._resign(entries.store_is_stale(missing), int(scene.term) + 1)
+        staleness.learn_numbers(state)
+        if missing := staleness.unheard(state):
+            self._resign(entries.store_is_stale(missing), int(state.term) + 1)
         else:
-            self._desk.pen.put(views.ProposeAgain())
+            self._context.writer.put(views.ProposeAgain())
 
     def _pong(self, agent: Agent, pong: Pong) -> None:
-        scene = self._desk.scene
-        if pong.term != scene.term or not hello_checks.witness_can_be(scene, pong.witness):
+        state = self._context.state
+        if pong.term != state.term or not hello_checks.witness_can_be(state, pong.witness):
             return
-        if agent.pong(pong, scene.now):
-            self._desk.look = True
+        if agent.pong(pong, state.now):
+            self._context.look = True
         self._resign_if_stale(agent)
         if not self._leading.leads:
             return
         self._reception.reported(agent, pong.vms)
 
     def _hello(self, link: LinkId, hello: Hello) -> None:
-        desk, scene = self._desk, self._desk.scene
+        context, state = self._context, self._context.state
         if reason := self._reception.why_turned_away(hello, self._leading.leads):
             return self._reception.turn_away(link, hello, reason)
-        replaced = scene.agents.greet(link, hello, scene.now)
+        replaced = state.agents.greet(link, hello, state.now)
         if replaced is not None:
-            desk.out.append(CloseLink(replaced, f"{hello.node} has said Hello on another link"))
-        desk.look = True
+            context.out.append(CloseLink(replaced, f"{hello.node} has said Hello on another link"))
+        context.look = True
         if not self._leading.leads:
             return self._gather()
-        if hello_checks.belongs(scene, hello) and hello.highest_term > scene.term:
+        if hello_checks.belongs(state, hello) and hello.highest_term > state.term:
             # The store will say whether another leads, or has forgotten (a restored backup).
             self._resign(None, int(hello.highest_term) + 1)
             return
-        agent = scene.agents.on(link)
+        agent = state.agents.on(link)
         assert agent is not None
         self._resign_if_stale(agent)
         if not self._leading.leads:

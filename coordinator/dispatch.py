@@ -83,7 +83,7 @@ from coordinator.storage.disks.plans import AddDisk, MoveDisk, RemoveDisk, SetMa
 from coordinator.storage.vm.moves import AbortMove, OpenMove
 from coordinator.storage.volumes.checks import AskCheck
 from coordinator.storage.volumes.plans import AddVolume, RemoveVolume, RenameVolume, SetRedirected
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from coordinator.txn.writer import Plan, RequestPlan
 from coordinator.validation.running import validation_plan
 
@@ -177,7 +177,7 @@ def _of_vm(request: RequestId, body: Request) -> Plan | None:
 class NotYet(RequestPlan):
     request: RequestId
 
-    def draft(self, scene: Scene) -> Declined:
+    def prepare(self, core_state: CoreState) -> Declined:
         return Declined(501, "not-yet", "This version cannot do that yet.")
 
 

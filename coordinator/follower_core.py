@@ -12,9 +12,9 @@ from coordinator.leadership.candidacy import Rival
 from coordinator.leadership.leading import Phase
 from coordinator.requests import Declined
 from coordinator.status.snapshot import Picture, picture_of
-from coordinator.store.cache import PREFIXES, Book
+from coordinator.store.cache import PREFIXES, StoreCache
 from coordinator.store.interface import TERM_KEY, Row, term_of
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from protocol.messages import Hello, RouteReport
 from protocol.names import Term, View
 
@@ -26,7 +26,7 @@ class Following:
 
     def __init__(self, config: CoordinatorConfig) -> None:
         self._config = config
-        self._book = Book()
+        self._cache = StoreCache()
         self._revisions: dict[str, int] = {}
         self._term = Term(0)
         self._leader_of_term = ""
@@ -34,7 +34,7 @@ class Following:
 
     def begin(self, rows: tuple[Row, ...]) -> None:
         """These are all rows; what was known before is forgotten."""
-        self._book, self._revisions = Book(), {}
+        self._cache, self._revisions = StoreCache(), {}
         for row in rows:
             self.learn(row)
 
@@ -47,7 +47,7 @@ class Following:
             self._term = Term(term_of(row))
             self._leader_of_term = "" if row.value is None else str(row.value["leader"])
         elif row.key.startswith(PREFIXES):
-            self._book.learn_row(row)
+            self._cache.apply_row(row)
 
     def led_by(self, holder: Rival | None) -> None:
         self._holder = holder
@@ -81,12 +81,12 @@ class Following:
         return "Nobody leads here yet." if leader is None else f"{leader.name} leads."
 
     def picture(self, now: float) -> Picture:
-        scene = Scene(self._config, now, self._book, term=self._term)
-        held = scene.held
+        state = CoreState(self._config, now, self._cache, term=self._term)
+        held = state.held
         if held is not None:
-            _as_heard(scene, held)
+            _as_heard(state, held)
         leader = self.leader
-        seen = picture_of(scene, Phase.DEPOSED, {})
+        seen = picture_of(state, Phase.DEPOSED, {})
         status = {
             **seen.status,
             "leader": None if leader is None else leader.name,
@@ -99,24 +99,24 @@ class Following:
         return replace(seen, status=status, nodes=nodes, available=(), waiting=self.waiting())
 
 
-def _as_heard(scene: Scene, view: View) -> None:
+def _as_heard(state: CoreState, view: View) -> None:
     """Let each member of `view` be heard, with all that its rows say of it."""
     for number, member in enumerate(view.members):
-        vms = scene.book.vms.values()
-        row = scene.book.nodes.get(member.node)
+        vms = state.cache.vms.values()
+        row = state.cache.nodes.get(member.node)
         hello = Hello(
             member.node,
             member.incarnation,
             None,
-            scene.term,
+            state.term,
             view.number,
             view.votes,
             member.endpoint,
             0 if row is None else row.memory_bytes,
             tracker="map",
         )
-        scene.agents.greet(LinkId(number), hello, scene.now)
-        agent = scene.agents.at(member.node)
+        state.agents.greet(LinkId(number), hello, state.now)
+        agent = state.agents.at(member.node)
         assert agent is not None, "it has just been greeted"
         agent.welcomed = agent.ponged = True
         agent.acked = view.number

@@ -25,8 +25,8 @@ from coordinator.properties import Configure
 from coordinator.quorum.force import Force
 from coordinator.requests import Accepted, Declined, Unknown
 from coordinator.store.rows import CLUSTER, VIEW
-from coordinator.txn.context import Desk
-from coordinator.txn.writer import Draft, Plan
+from coordinator.txn.context import CoreContext
+from coordinator.txn.writer import Plan, WriteSet
 from coordinator.validation import running
 from protocol.messages import Evicted, InstallationChanged, Measured, ProposeView, Welcome
 from protocol.names import AttemptId, Decision, NodeName, ViewNumber, VmName
@@ -39,23 +39,23 @@ class Aftermath:
     """Nobody is told of anything before it is written; this is where they are told."""
 
     def __init__(
-        self, desk: Desk, tending: Tending, conductor: Conductor, draining: Draining
+        self, context: CoreContext, tending: Tending, conductor: Conductor, draining: Draining
     ) -> None:
-        self._desk = desk
+        self._context = context
         self._tending = tending
         self._conductor = conductor
         self._draining = draining
-        self.waiting = Waiting(desk)
-        self.validations = running.Validations(desk)
-        self.installations = Installations(desk)
+        self.waiting = Waiting(context)
+        self.validations = running.Validations(context)
+        self.installations = Installations(context)
         self._until_held: list[tuple[RequestId, dict[str, object]]] = []
         """Who asked for a membership that is written but does not hold yet."""
 
-    def written(self, plan: Plan, draft: Draft) -> None:
+    def written(self, plan: Plan, write_set: WriteSet) -> None:
         request = plan.request
-        if draft.answer is not None and not isinstance(plan, Open):
-            self._desk.answer(request, draft.answer)
-        elif (response := plan.answer(self._desk.scene)) is not None:
+        if write_set.answer is not None and not isinstance(plan, Open):
+            self._context.answer(request, write_set.answer)
+        elif (response := plan.answer(self._context.state)) is not None:
             self._answer_with(request, response, plan)
         match plan:
             case Form() | Join():
@@ -69,33 +69,33 @@ class Aftermath:
             case Evict() | RemoveAll():
                 self._let_go(plan)
             case Create(body=body):
-                self._desk.answer(request, Accepted({"vm": body.vm, **self._owner_of(body.vm)}))
+                self._context.answer(request, Accepted({"vm": body.vm, **self._owner_of(body.vm)}))
                 self._tending.named(body.vm)
             case TurnOn(_, vm) | TurnOff(_, vm) | Save(_, vm) | TakeOffline(_, vm):
-                self._desk.answer(request, Accepted({"vm": vm, **self._owner_of(vm)}))
+                self._context.answer(request, Accepted({"vm": vm, **self._owner_of(vm)}))
                 self._tending.named(vm)
             case Import(body=body):
                 self._tending.named(body.vm)
             case GoOn(vm):
                 self._tending.goes_on(vm)
             case Discard(_, vm):
-                self._desk.answer(request, Accepted({"vm": vm, **self._owner_of(vm)}))
+                self._context.answer(request, Accepted({"vm": vm, **self._owner_of(vm)}))
                 self._tending.discarded(vm)
             case Remove(_, vm):
-                self._desk.answer(request, Accepted({"vm": vm}))
+                self._context.answer(request, Accepted({"vm": vm}))
             case Give(vm) | RaiseEpoch(vm) | NotSaved(vm) | Relocate(_, vm) | Export(_, vm):
                 self._tending.named(vm)
             case FailOver(vm) | TakeStopped(vm):
                 self._released(vm)
             case FailOnPurpose(_, resource):
-                if (named := resource_named(self._desk.scene, resource)) is not None:
+                if (named := resource_named(self._context.state, resource)) is not None:
                     self._tending.fail(named[0].name, named[1], "an operator made it fail")
             case Open():
-                self._attempt_asked(plan, draft)
+                self._attempt_asked(plan, write_set)
             case Begin(attempt):
                 self._has_begun(attempt)
             case Commit(attempt) | Abort(attempt):
-                self._desk.answer(request, Accepted({"attempt": attempt}))
+                self._context.answer(request, Accepted({"attempt": attempt}))
                 self._conductor.decided(attempt)
             case Close(attempt):
                 self._closed(attempt)
@@ -105,10 +105,10 @@ class Aftermath:
                 self._nodes_asked(plan)
             case Pause(_, node) | Resume(_, node):
                 self._draining.forget(node)
-                self._desk.answer(request, Accepted({"node": node}))
+                self._context.answer(request, Accepted({"node": node}))
                 self._draining.tick()
             case EndDrain() | _:
-                if any(key == VIEW for key, _ in draft.puts):
+                if any(key == VIEW for key, _ in write_set.puts):
                     self._propose_to_all()
 
     def _nodes_asked(self, plan: Install | running.Begin | running.Cancel | running.Keep) -> None:
@@ -124,12 +124,12 @@ class Aftermath:
                 self.validations.kept()
 
     def _answer_with(self, request: RequestId | None, body: dict[str, object], plan: Plan) -> None:
-        row = self._desk.scene.book.view
+        row = self._context.state.cache.view
         pending = row is not None and not row.holds
         if request is not None and pending and plan.answered_when_held:
             self._until_held.append((request, body))
         else:
-            self._desk.answer(request, Accepted(dict(body)))
+            self._context.answer(request, Accepted(dict(body)))
 
     def told(self, agent: Agent, message: NodeAnswer) -> None:
         if isinstance(message, Measured):
@@ -145,10 +145,10 @@ class Aftermath:
     def dropped(self, plan: Plan, why: Declined | None) -> None:
         """Nothing was written: a refusal is told to who asked; what decides an attempt goes on."""
         if why is not None:
-            self._desk.answer(plan.request, why)
+            self._context.answer(plan.request, why)
         match plan:
             case Commit(attempt) if why is not None:
-                self._conductor.refused(attempt, why.sentence)
+                self._conductor.refused(attempt, why.message)
             case Commit(attempt) | Abort(attempt):
                 self._conductor.decided(attempt)
             case _:
@@ -160,37 +160,37 @@ class Aftermath:
         self.validations.give_up()
         self.installations.give_up()
         for request, _ in self._until_held:
-            sentence = "It is written, but the coordinator stopped leading before it took effect."
-            self._desk.answer(request, Unknown(sentence))
+            message = "It is written, but the coordinator stopped leading before it took effect."
+            self._context.answer(request, Unknown(message))
         self._until_held.clear()
 
     # ---- membership
 
     def _membership_asked(self, plan: Form | Join) -> None:
-        scene = self._desk.scene
-        cluster = scene.book.cluster
+        state = self._context.state
+        cluster = state.cache.cluster
         assert cluster is not None
         names: tuple[NodeName, ...]
         if isinstance(plan, Form):
             names, body = plan.body.nodes, {"cluster": plan.body.name, CLUSTER + "_id": cluster.id}
-            scene.led_at = scene.now  # from now on a quorum has to answer
+            state.led_at = state.now  # from now on a quorum has to answer
         else:
             names, body = (plan.node,), {"node": plan.node}
         self._until_held.append((plan.request, dict(body)))
-        for agent in scene.agents:
+        for agent in state.agents:
             if agent.node in names:
-                agent.welcomed, agent.heard_at = True, scene.now
-                welcome = Welcome(cluster.id, scene.term, agent.incarnation, cluster.timing)
-                self._desk.send(agent, welcome)
+                agent.welcomed, agent.heard_at = True, state.now
+                welcome = Welcome(cluster.id, state.term, agent.incarnation, cluster.timing)
+                self._context.send(agent, welcome)
         self._propose_to_all()
 
     def _evicted(self, node: NodeName) -> None:
         """One that cannot be told now is told when it says Hello again."""
-        scene, agent = self._desk.scene, self._desk.scene.agents.at(node)
+        state, agent = self._context.state, self._context.state.agents.at(node)
         if agent is not None and agent.welcomed:
-            evicted = Evicted(self._desk.cluster, scene.term, agent.incarnation)
-            self._desk.send(agent, evicted)
-            self._desk.hang_up(agent.link, f"node {node} was evicted")
+            evicted = Evicted(self._context.cluster, state.term, agent.incarnation)
+            self._context.send(agent, evicted)
+            self._context.hang_up(agent.link, f"node {node} was evicted")
         self._propose_to_all()
 
     def _let_go(self, plan: Evict | RemoveAll) -> None:
@@ -201,12 +201,12 @@ class Aftermath:
 
     def _removed(self) -> None:
         """All nodes are free. No life of theirs to come knows a number of the old cluster."""
-        scene = self._desk.scene
-        gone = last_removed(scene).id
-        for agent in scene.agents:
+        state = self._context.state
+        gone = last_removed(state).id
+        for agent in state.agents:
             if agent.welcomed:
-                self._desk.send(agent, Evicted(gone, scene.term, agent.incarnation))
-        scene.highest_view, scene.highest_index = ViewNumber(0), 0
+                self._context.send(agent, Evicted(gone, state.term, agent.incarnation))
+        state.highest_view, state.highest_index = ViewNumber(0), 0
 
     def _clocks_set(self, new_pace: bool) -> None:
         """All agents are told the clocks that count now.
@@ -215,102 +215,102 @@ class Aftermath:
         one may take them for dead; so for as long no view is proposed, and a quorum has to answer
         only from now on.
         """
-        scene = self._desk.scene
-        cluster = scene.book.cluster
+        state = self._context.state
+        cluster = state.cache.cluster
         assert cluster is not None
         timing = cluster.timing
         if new_pace:
-            scene.led_at = scene.now
-            scene.calm_until = max(scene.calm_until, scene.now + scene.book.calm_s)
-        for agent in scene.agents:
+            state.led_at = state.now
+            state.calm_until = max(state.calm_until, state.now + state.cache.calm_s)
+        for agent in state.agents:
             if agent.welcomed:
-                welcome = Welcome(cluster.id, scene.term, agent.incarnation, timing)
-                self._desk.send(agent, welcome)
+                welcome = Welcome(cluster.id, state.term, agent.incarnation, timing)
+                self._context.send(agent, welcome)
 
     def _forced(self) -> None:
         """Promises to those who are out now may last as long; who is in has to answer from now."""
-        scene = self._desk.scene
-        scene.led_at = scene.now
-        scene.calm_until = scene.now + scene.book.calm_s
+        state = self._context.state
+        state.led_at = state.now
+        state.calm_until = state.now + state.cache.calm_s
         self._propose_to_all()
 
     def propose_to(self, agent: Agent) -> None:
         """Show it the newest view if it is a member, or has been one and is out."""
-        row = self._desk.scene.book.view
+        row = self._context.state.cache.view
         if row is None:
             return
         is_member = row.view.incarnation_of(agent.node) == agent.incarnation
         if is_member or agent.incarnation in row.left:
-            view = ProposeView(self._desk.cluster, self._desk.scene.term, row.view)
-            self._desk.send(agent, view)
+            view = ProposeView(self._context.cluster, self._context.state.term, row.view)
+            self._context.send(agent, view)
 
     def _propose_to_all(self) -> None:
-        row = self._desk.scene.book.view
+        row = self._context.state.cache.view
         assert row is not None
         out = {dropped.incarnation for dropped in row.dropped}
-        for agent in self._desk.scene.agents:
+        for agent in self._context.state.agents:
             if not agent.welcomed:
                 continue
             if agent.incarnation in out and agent.incarnation not in row.left:
-                view = ProposeView(self._desk.cluster, self._desk.scene.term, row.view)
-                self._desk.send(agent, view)
+                view = ProposeView(self._context.cluster, self._context.state.term, row.view)
+                self._context.send(agent, view)
             else:
                 self.propose_to(agent)
-        self._desk.look = True
+        self._context.look = True
 
     def _view_holds(self) -> None:
-        scene = self._desk.scene
-        row = scene.book.view
+        state = self._context.state
+        row = state.cache.view
         assert row is not None
         if row.changed:
-            scene.calm_until = max(scene.calm_until, scene.now + scene.book.calm_s)
+            state.calm_until = max(state.calm_until, state.now + state.cache.calm_s)
         for request, body in self._until_held:
-            self._desk.answer(request, Accepted(dict(body)))
+            self._context.answer(request, Accepted(dict(body)))
         self._until_held.clear()
-        for agent in scene.agents:
+        for agent in state.agents:
             agent.no_lease_since = None  # the lease begins anew with the view
         self._conductor.look_for_ends()
         self._tending.all()
-        self._desk.look = True
+        self._context.look = True
 
     # ---- VMs and attempts
 
     def _owner_of(self, vm: VmName) -> dict[str, object]:
-        row = self._desk.scene.book.vms[vm]
+        row = self._context.state.cache.vms[vm]
         return {"node": row.owner, "epoch": row.epoch}
 
     def _released(self, vm: VmName) -> None:
-        for row in list(self._desk.scene.book.unclosed.values()):
+        for row in list(self._context.state.cache.unclosed.values()):
             if row.vm == vm and row.decision is not Decision.OPEN:
                 self._conductor.decided(row.id)
         self._tending.named(vm)
 
-    def _attempt_asked(self, plan: Open, draft: Draft) -> None:
-        assert draft.attempt is not None
-        if draft.attempt in self._desk.scene.book.queued:
-            self._desk.answer(plan.request, Accepted({"attempt": draft.attempt}))
-            self._desk.out.append(PublishProgress(draft.attempt))
+    def _attempt_asked(self, plan: Open, write_set: WriteSet) -> None:
+        assert write_set.attempt is not None
+        if write_set.attempt in self._context.state.cache.queued:
+            self._context.answer(plan.request, Accepted({"attempt": write_set.attempt}))
+            self._context.out.append(PublishProgress(write_set.attempt))
             return
-        row = self._desk.scene.book.attempts[draft.attempt]
-        if draft.answer is not None:
-            self._desk.answer(plan.request, draft.answer)
+        row = self._context.state.cache.attempts[write_set.attempt]
+        if write_set.answer is not None:
+            self._context.answer(plan.request, write_set.answer)
             return
         if plan.request is None:
             self._draining.opened(row.vm)
-        self._desk.answer(plan.request, Accepted({"attempt": row.id}))
+        self._context.answer(plan.request, Accepted({"attempt": row.id}))
         self._conductor.opened(row)
         if plan.request is None:
             self._draining.tick()  # where a node has more than one place
 
     def _has_begun(self, attempt: AttemptId) -> None:
-        row = self._desk.scene.book.attempts[attempt]
+        row = self._context.state.cache.attempts[attempt]
         if row.closed:
-            self._desk.out.append(PublishProgress(attempt))
+            self._context.out.append(PublishProgress(attempt))
         else:
             self._conductor.opened(row)
 
     def _closed(self, attempt: AttemptId) -> None:
-        row = self._desk.scene.book.attempts[attempt]
+        row = self._context.state.cache.attempts[attempt]
         self._conductor.closed(row.id)
         self._tending.settled(row.vm)
         self._tending.named(row.vm)

@@ -2,25 +2,25 @@
 
 from coordinator.requests import Declined
 from coordinator.store.rows import AttemptRow, VmRow
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from protocol.errors import Refused
-from protocol.migration_options import Travel
+from protocol.migration_options import MigrationOptions
 from protocol.names import NodeName, VmName
 from protocol.suggestions import unknown
 
 
-def unknown_vm(scene: Scene, vm: VmName) -> Declined:
-    return Declined(404, "unknown-vm", unknown("VM", vm, scene.book.vms, "name one that exists"))
+def unknown_vm(state: CoreState, vm: VmName) -> Declined:
+    return Declined(404, "unknown-vm", unknown("VM", vm, state.cache.vms, "name one that exists"))
 
 
-def unknown_node(scene: Scene, node: NodeName) -> Declined:
-    sentence = unknown("node", node, scene.book.nodes, "name one that the cluster has")
-    return Declined(404, "unknown-node", sentence)
+def unknown_node(state: CoreState, node: NodeName) -> Declined:
+    message = unknown("node", node, state.cache.nodes, "name one that the cluster has")
+    return Declined(404, "unknown-node", message)
 
 
-def taking_part(scene: Scene, node: NodeName) -> list[AttemptRow]:
+def taking_part(state: CoreState, node: NodeName) -> list[AttemptRow]:
     """The migrations that `node` takes part in, on either side."""
-    unclosed = scene.book.unclosed.values()
+    unclosed = state.cache.unclosed.values()
     return [attempt for attempt in unclosed if node in (attempt.source, attempt.target)]
 
 
@@ -32,8 +32,8 @@ def check_at_rest(vm: VmRow) -> Declined | None:
         return refusal
     if vm.attempt is None:
         return None
-    sentence = f"VM {vm.name} is in migration attempt {vm.attempt}: cancel it or wait for its end."
-    return Declined(409, "vm-busy", sentence)
+    message = f"VM {vm.name} is in migration attempt {vm.attempt}: cancel it or wait for its end."
+    return Declined(409, "vm-busy", message)
 
 
 def check_not_copied(vm: VmRow) -> Declined | None:
@@ -41,43 +41,43 @@ def check_not_copied(vm: VmRow) -> Declined | None:
     if vm.transfer is None or not vm.transfer.is_open:
         return None
     how = "imported from" if vm.transfer.inwards else "exported to"
-    sentence = f"VM {vm.name} is being {how} {vm.transfer.folder}: cancel that or wait for its end."
-    return Declined(409, "vm-busy", sentence)
+    message = f"VM {vm.name} is being {how} {vm.transfer.folder}: cancel that or wait for its end."
+    return Declined(409, "vm-busy", message)
 
 
 def check_files_rest(vm: VmRow) -> Declined | None:
     """Why `vm` can be moved neither itself nor its files: they are on their way already."""
     if vm.move is None or not vm.storage_moves:
         return None
-    sentence = (
+    message = (
         f"The files of VM {vm.name} are being moved to {vm.move.volume}: cancel that or wait for"
         " its end."
     )
-    return Declined(409, "vm-storage-moving", sentence)
+    return Declined(409, "vm-storage-moving", message)
 
 
 def source_away(vm: VmRow) -> Declined:
-    sentence = f"Node {vm.owner}, where VM {vm.name} runs, is not connected: wait until it is."
-    return Declined(409, "source-unreachable", sentence)
+    message = f"Node {vm.owner}, where VM {vm.name} runs, is not connected: wait until it is."
+    return Declined(409, "source-unreachable", message)
 
 
-def check_idle(scene: Scene, node: NodeName) -> Declined | None:
+def check_idle(state: CoreState, node: NodeName) -> Declined | None:
     """Why `node` cannot leave: it takes part in a migration."""
-    attempts = taking_part(scene, node)
+    attempts = taking_part(state, node)
     if not attempts:
         return None
     attempt = attempts[0]
-    sentence = (
+    message = (
         f"Node {node} takes part in migration attempt {attempt.id} of VM {attempt.vm}: wait for"
         " its end."
     )
-    return Declined(409, "node-busy", sentence)
+    return Declined(409, "node-busy", message)
 
 
 def check_rate(rate_bytes_per_s: int) -> Declined | None:
     """Why nothing can be limited to this."""
     try:
-        Travel(rate_bytes_per_s=rate_bytes_per_s).refuse()
+        MigrationOptions(rate_bytes_per_s=rate_bytes_per_s).refuse()
     except Refused as exc:
         return Declined(422, "bad-rate", str(exc))
     return None

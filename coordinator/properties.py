@@ -6,14 +6,14 @@ Only what an operator sets is held to a range: a lab may be formed with clocks f
 from dataclasses import dataclass, replace
 from typing import Any
 
-from coordinator.eventlog.entries import Note, volumes_enabled
+from coordinator.eventlog.entries import LogEntry, volumes_enabled
 from coordinator.events import RequestId
 from coordinator.requests import Declined
 from coordinator.storage.volumes.settings import checked_property, csv_enabled, volumes_root
-from coordinator.store.cache import Book
+from coordinator.store.cache import StoreCache
 from coordinator.store.rows import CLUSTER, ClusterRow
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, RequestPlan
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import RequestPlan, WriteSet
 from protocol.disks import SHARED_VOLUMES_ROOT, VOLUME_CHARS_MAX
 from protocol.migration_options import DELTA_BYTES_MAX, STREAMS_MAX, ZSTD_LEVELS, Compress
 from protocol.names import Personality, Timing
@@ -152,10 +152,10 @@ OF_VOLUMES = ("EnableSharedVolumes", "SharedVolumesRoot")
 PROPERTIES = {entry.name: entry for entry in _TABLE}
 
 
-def value(book: Book, name: str) -> Value:
+def value(cache: StoreCache, name: str) -> Value:
     """What a property is now: what was set, else its default."""
-    entry, cluster = PROPERTIES[name], book.cluster
-    timing = book.timing
+    entry, cluster = PROPERTIES[name], cache.cluster
+    timing = cache.timing
     match name:
         case "Name" if cluster is not None:
             return cluster.name
@@ -168,7 +168,7 @@ def value(book: Book, name: str) -> Value:
         case "QuorumGraceTime":
             return round(timing.grace_s)
         case "FixQuorum":
-            return int(book.view is not None and book.view.view.votes.forced)
+            return int(cache.view is not None and cache.view.view.votes.forced)
         case _:
             return (
                 entry.default
@@ -177,19 +177,19 @@ def value(book: Book, name: str) -> Value:
             )
 
 
-def number(book: Book, name: str) -> int:
+def number(cache: StoreCache, name: str) -> int:
     """A property that is a number."""
-    found = value(book, name)
+    found = value(cache, name)
     assert isinstance(found, int), name
     return found
 
 
-def listed(book: Book) -> tuple[dict[str, Any], ...]:
+def listed(cache: StoreCache) -> tuple[dict[str, Any], ...]:
     """All that this cluster has, in the order of the table, as plain data."""
     return tuple(
         {
             "name": entry.name,
-            "value": value(book, entry.name),
+            "value": value(cache, entry.name),
             "default": entry.default,
             "least": None if entry.is_text else entry.least,
             "most": None if entry.is_text else entry.most,
@@ -198,12 +198,12 @@ def listed(book: Book) -> tuple[dict[str, Any], ...]:
             "meaning": entry.meaning,
         }
         for entry in _TABLE
-        if _has(book, entry)
+        if _has(cache, entry)
     )
 
 
-def _has(book: Book, entry: Property) -> bool:
-    personality = Personality.R2008 if book.cluster is None else book.cluster.personality
+def _has(cache: StoreCache, entry: Property) -> bool:
+    personality = Personality.R2008 if cache.cluster is None else cache.cluster.personality
     return personality.has(entry.personality)
 
 
@@ -224,47 +224,47 @@ class Configure(RequestPlan):
         """Who is alive is judged by one of these."""
         return not PACE.isdisjoint(name.lower() for name, _ in self.settings)
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        cluster = scene.book.cluster
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        cluster = core_state.cache.cluster
         if cluster is None:
-            sentence = "There is no cluster whose properties could be set: form one first."
-            return Declined(409, "no-cluster", sentence)
+            message = "There is no cluster whose properties could be set: form one first."
+            return Declined(409, "no-cluster", message)
         for name, wish in self.settings:
-            checked = checked_setting(scene.book, name, wish)
+            checked = checked_setting(core_state.cache, name, wish)
             if isinstance(checked, Declined):
                 return checked
             cluster = _with(cluster, *checked)
-        if refusal := scene.neighbours.why_named(cluster.name):
+        if refusal := core_state.neighbours.why_named(cluster.name):
             return refusal
         if self.sets_pace:
-            lasted_s = max(scene.book.calm_s, cluster.timing.outlast_s)
+            lasted_s = max(core_state.cache.calm_s, cluster.timing.outlast_s)
             cluster = replace(cluster, longest_s=lasted_s)
-        notes: tuple[Note, ...] = ()
-        if csv_enabled(cluster) and not csv_enabled(scene.book.cluster):
-            notes = (volumes_enabled(volumes_root(cluster)),)
-        return Draft(puts=((CLUSTER, cluster.data()),), notes=notes)
+        log_entries: tuple[LogEntry, ...] = ()
+        if csv_enabled(cluster) and not csv_enabled(core_state.cache.cluster):
+            log_entries = (volumes_enabled(volumes_root(cluster)),)
+        return WriteSet(puts=((CLUSTER, cluster.data()),), log_entries=log_entries)
 
-    def answer(self, scene: Scene) -> dict[str, object]:
-        names = [_entry(scene.book, name) for name, _ in self.settings]
-        return {entry.name: value(scene.book, entry.name) for entry in names if entry is not None}
+    def answer(self, state: CoreState) -> dict[str, object]:
+        names = [_entry(state.cache, name) for name, _ in self.settings]
+        return {entry.name: value(state.cache, entry.name) for entry in names if entry is not None}
 
 
-def _entry(book: Book, name: str) -> Property | None:
+def _entry(cache: StoreCache, name: str) -> Property | None:
     """By its name in any case of letters, as the field takes it."""
-    known = (entry for entry in _TABLE if _has(book, entry))
+    known = (entry for entry in _TABLE if _has(cache, entry))
     return next((entry for entry in known if entry.name.lower() == name.lower()), None)
 
 
-def checked_setting(book: Book, name: str, wish: Value) -> tuple[str, Value] | Declined:
+def checked_setting(cache: StoreCache, name: str, wish: Value) -> tuple[str, Value] | Declined:
     """The property's own name and a value that it can have, or why it cannot be set so."""
-    entry = _entry(book, name)
+    entry = _entry(cache, name)
     if entry is None:
-        return _unknown(book, name)
+        return _unknown(cache, name)
     if not entry.writable:
-        sentence = f"{entry.name} can only be read ({entry.meaning}): set another property."
-        return Declined(409, "read-only", sentence)
+        message = f"{entry.name} can only be read ({entry.meaning}): set another property."
+        return Declined(409, "read-only", message)
     if entry.name in OF_VOLUMES:
-        found = checked_property(book, entry.name, wish)
+        found = checked_property(cache, entry.name, wish)
         return found if isinstance(found, Declined) else (entry.name, found)
     assert entry.least is not None, entry.name
     assert entry.most is not None, entry.name
@@ -273,21 +273,21 @@ def checked_setting(book: Book, name: str, wish: Value) -> tuple[str, Value] | D
         if word in entry.words:
             return entry.name, word
         wanted = " or ".join((", ".join(entry.words[:-1]), entry.words[-1]))
-        sentence = f"{entry.name} must be {wanted} and {wish!r} is not (5913): nothing was changed."
-        return Declined(422, "out-of-range", sentence)
+        message = f"{entry.name} must be {wanted} and {wish!r} is not (5913): nothing was changed."
+        return Declined(422, "out-of-range", message)
     if entry.is_text:
         text = str(wish)
         if entry.least <= len(text) <= entry.most and text.isprintable():
             return entry.name, text
         wanted = f"{entry.least} to {entry.most} printable characters"
-        sentence = f"{entry.name} must be {wanted} (5913): nothing was changed."
-        return Declined(422, "out-of-range", sentence)
+        message = f"{entry.name} must be {wanted} (5913): nothing was changed."
+        return Declined(422, "out-of-range", message)
     number_wished = _number(wish)
     if isinstance(number_wished, int) and entry.least <= number_wished <= entry.most:
         return entry.name, number_wished
     wanted = f"{entry.least} to {entry.most} {entry.unit}".rstrip()
-    sentence = f"{entry.name} must be {wanted} and {wish!r} is not (5913): nothing was changed."
-    return Declined(422, "out-of-range", sentence)
+    message = f"{entry.name} must be {wanted} and {wish!r} is not (5913): nothing was changed."
+    return Declined(422, "out-of-range", message)
 
 
 def _number(wish: Value) -> Value:
@@ -297,17 +297,17 @@ def _number(wish: Value) -> Value:
     return int(digits) if plain else wish
 
 
-def _unknown(book: Book, name: str) -> Declined:
+def _unknown(cache: StoreCache, name: str) -> Declined:
     later = next((entry for entry in _TABLE if entry.name.lower() == name.lower()), None)
     if later is not None:
-        sentence = (
+        message = (
             f"{later.name} belongs to the personality {later.personality.value}, and this cluster"
             f" was formed without it: set another property."
         )
-        return Declined(404, "unknown-property", sentence)
-    known = [entry.name for entry in _TABLE if _has(book, entry)]
-    sentence = unknown("cluster property", name, known, "list them to see their names")
-    return Declined(404, "unknown-property", sentence)
+        return Declined(404, "unknown-property", message)
+    known = [entry.name for entry in _TABLE if _has(cache, entry)]
+    message = unknown("cluster property", name, known, "list them to see their names")
+    return Declined(404, "unknown-property", message)
 
 
 def _with(cluster: ClusterRow, name: str, wish: Value) -> ClusterRow:

@@ -11,7 +11,7 @@ from coordinator.leadership import hello_checks
 from coordinator.migration.orchestrator import Conductor
 from coordinator.on_commit import Aftermath
 from coordinator.storage.disks.reconciler import DiskWatch
-from coordinator.txn.context import Desk, Tell
+from coordinator.txn.context import CoreContext, LogEvents
 from protocol.messages import (
     Consented,
     Ended,
@@ -41,13 +41,13 @@ class Reception:
 
     def __init__(
         self,
-        desk: Desk,
+        context: CoreContext,
         tending: Tending,
         conductor: Conductor,
         aftermath: Aftermath,
         storage: DiskWatch,
     ) -> None:
-        self._desk = desk
+        self._context = context
         self._storage = storage
         self._tending = tending
         self._conductor = conductor
@@ -56,31 +56,33 @@ class Reception:
     def why_turned_away(self, hello: Hello, leads: bool) -> str:
         """Before it leads it has not the rows that most reasons come from."""
         if leads:
-            return hello_checks.why_turned_away(self._desk.scene, hello)
+            return hello_checks.why_turned_away(self._context.state, hello)
         return hello_checks.why_unreachable(hello)
 
     def greet(self, agent: Agent) -> None:
         """Welcome an agent of this cluster, turn away one of another, leave the others be."""
-        desk, scene, hello = self._desk, self._desk.scene, agent.hello
-        cluster = scene.book.cluster
-        if reason := hello_checks.why_turned_away(scene, hello):
+        context, state, hello = self._context, self._context.state, agent.hello
+        cluster = state.cache.cluster
+        if reason := hello_checks.why_turned_away(state, hello):
             self.turn_away(agent.link, hello, reason)
-        elif cluster is not None and hello_checks.belongs(scene, hello):
+        elif cluster is not None and hello_checks.belongs(state, hello):
             agent.welcomed = True
             agent.acked = agent.acked_with_witness = ViewNumber(0)
-            desk.send(agent, Welcome(cluster.id, scene.term, agent.incarnation, cluster.timing))
+            context.send(agent, Welcome(cluster.id, state.term, agent.incarnation, cluster.timing))
             self._aftermath.propose_to(agent)
             self._conductor.returned(agent)
             for report in hello.vms:
                 self._tending.reported(agent, report)
 
     def turn_away(self, link: LinkId, hello: Hello, reason: str) -> None:
-        self._desk.out.append(Send(link, hello_checks.turned_away(self._desk.scene, hello, reason)))
-        self._desk.hang_up(link, reason)
+        self._context.out.append(
+            Send(link, hello_checks.turned_away(self._context.state, hello, reason))
+        )
+        self._context.hang_up(link, reason)
 
     def reported(self, agent: Agent, reports: Iterable[VmReport]) -> None:
         """Only what differs from the rows is worth a look."""
-        vms = self._desk.scene.book.vms
+        vms = self._context.state.cache.vms
         for report in reports:
             row = vms.get(report.vm)
             if (
@@ -93,12 +95,12 @@ class Reception:
 
     def ping(self, seq: int) -> None:
         """Ask all whether they are still this leader's; who has not the newest view is shown it."""
-        desk, scene = self._desk, self._desk.scene
-        ping, row = Ping(desk.cluster, scene.term, seq), scene.book.view
-        for agent in scene.agents:
+        context, state = self._context, self._context.state
+        ping, row = Ping(context.cluster, state.term, seq), state.cache.view
+        for agent in state.agents:
             if not agent.welcomed:
                 continue
-            desk.send(agent, ping)
+            context.send(agent, ping)
             if row is not None and agent.acked < row.view.number:
                 self._aftermath.propose_to(agent)
 
@@ -106,15 +108,15 @@ class Reception:
         """What a welcomed agent says to the leader of its own accord, or as an answer."""
         match message:
             case ViewAcked():
-                if message.term == self._desk.scene.term:
+                if message.term == self._context.state.term:
                     agent.acked = max(agent.acked, message.view)
                     if message.with_witness:
                         agent.acked_with_witness = max(agent.acked_with_witness, message.view)
-                    self._desk.look = True
+                    self._context.look = True
             case VmStarted():
                 if self._tending.started(agent, message):
-                    note = entries.group_online(message.vm, agent.node, message.epoch)
-                    self._desk.pen.put(Tell((note,)))
+                    log_entry = entries.group_online(message.vm, agent.node, message.epoch)
+                    self._context.writer.put(LogEvents((log_entry,)))
             case VmStopped():
                 self._tending.stopped(agent, message)
             case VmRestored():

@@ -534,14 +534,14 @@ class Declined:
 
     status: int
     code: str
-    sentence: str
+    message: str
 
 
 @dataclass(frozen=True, slots=True)
 class Unknown:
     """It may or may not have been done: look before asking again."""
 
-    sentence: str
+    message: str
 
 
 Response = Accepted | Declined | Unknown

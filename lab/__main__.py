@@ -37,7 +37,7 @@ def program(word: str = "") -> typer.Typer:
 
 
 def main() -> None:
-    runner.main(program, runner.LiveDesk(find_api), (ShellError, LabError))
+    runner.main(program, runner.LiveRunner(find_api), (ShellError, LabError))
 
 
 if __name__ == "__main__":

@@ -37,7 +37,7 @@ from coordinator.migration.machine import (
     Word,
 )
 from coordinator.store.rows import VIEW, NodeRow, ViewRow, node_key
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from protocol.messages import AttemptReport, Hello
 from protocol.names import (
     AttemptId,
@@ -151,15 +151,15 @@ def _member(name: str) -> Member:
     return Member(NodeName(name), Incarnation(f"{name}-1"), Endpoint((), 3343, 6600))
 
 
-def _scene(is_member: bool, is_linked: bool, is_heard: bool, is_paused: bool) -> Scene:
+def _scene(is_member: bool, is_linked: bool, is_heard: bool, is_paused: bool) -> CoreState:
     """A cluster of two nodes; what is asked about is `a`."""
-    scene = Scene(CoordinatorConfig(lab="lab", leader="coordinator"), now=0.0)
+    scene = CoreState(CoordinatorConfig(lab="lab", leader="coordinator"), now=0.0)
     votes = VoteConfig(1, ((NodeName("a"), 1), (NodeName("b"), 1)))
     members = (_member("a"), _member("b")) if is_member else (_member("b"),)
     view = View(ViewNumber(1), members, votes)
-    scene.book.learn(VIEW, 1, ViewRow(view, view, Term(1)).data())
+    scene.cache.apply(VIEW, 1, ViewRow(view, view, Term(1)).data())
     node = NodeRow(NodeName("a"), memory_bytes=0, paused=is_paused)
-    scene.book.learn(node_key(node.name), 1, node.data())
+    scene.cache.apply(node_key(node.name), 1, node.data())
     for number, member in enumerate((_member("a"), _member("b")), start=1):
         if member.node == "b" or is_linked:
             hello = Hello(

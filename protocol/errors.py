@@ -34,9 +34,9 @@ class ClusterError(Exception):
 
     definite: ClassVar[bool] = False
 
-    def __init__(self, sentence: str) -> None:
-        super().__init__(sentence)
-        self.sentence = sentence
+    def __init__(self, message: str) -> None:
+        super().__init__(message)
+        self.message = message
 
 
 class Refused(ClusterError):

@@ -38,7 +38,7 @@ class Marking(enum.Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Travel:
+class MigrationOptions:
     """The choices; every default is what serves an idle wire best.
 
     `rate_bytes_per_s`: of all streams together, 0 for no limit. `downtime_s`: the pause to aim at,
@@ -80,4 +80,4 @@ class Travel:
             )
 
 
-AS_USUAL = Travel()
+AS_USUAL = MigrationOptions()

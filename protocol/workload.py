@@ -18,7 +18,7 @@ WORKLOADS = (
 SERVICE_BYTES_MIN = 4 << 20
 """The minimum memory of a `service` guest, for its sessions, keys and connection buffers."""
 
-LOG_PLACES = 64
+LOG_BLOCKS = 64
 """The number of blocks in a database's log, and the minimum for a ledger's."""
 
 _BLOCKS = {"ledger": ("entry", 512), "database": ("page", 4096)}
@@ -36,16 +36,16 @@ def parse_workload(text: str) -> Workload:
             "rate=50MB/s"
         )
 
-    said = _settings(text, name, rest)
-    block = _block_of(name, said)
-    rate = _rate_of(name, said["rate"], block) if "rate" in said else 0
-    return Workload(name, rate, parse_size(said["set"]) if "set" in said else 0, block)
+    settings = _parse_settings(text, name, rest)
+    block = _parse_block_size(name, settings)
+    rate = _parse_workload_rate(name, settings["rate"], block) if "rate" in settings else 0
+    return Workload(name, rate, parse_size(settings["set"]) if "set" in settings else 0, block)
 
 
-def _settings(text: str, name: str, rest: str) -> dict[str, str]:
+def _parse_settings(text: str, name: str, rest: str) -> dict[str, str]:
     """Split `rate=...,set=...` into a dict."""
     keys = ("rate", "set", *(_BLOCKS[name][:1] if name in _BLOCKS else ()))
-    said: dict[str, str] = {}
+    settings: dict[str, str] = {}
     for setting in rest.split(",") if rest else ():
         key, equals, value = (part.strip() for part in setting.partition("="))
         if not equals or key not in keys:
@@ -53,31 +53,31 @@ def _settings(text: str, name: str, rest: str) -> dict[str, str]:
                 f"invalid workload setting {setting.strip()!r}: expected a setting such as "
                 "rate=50MB/s or set=64MiB"
             )
-        if key in said:
+        if key in settings:
             raise ValueError(f"invalid workload {text!r}: {key} is set twice")
-        said[key] = value
-    return said
+        settings[key] = value
+    return settings
 
 
-def _block_of(name: str, said: dict[str, str]) -> int:
-    if name not in _BLOCKS or _BLOCKS[name][0] not in said:
+def _parse_block_size(name: str, settings: dict[str, str]) -> int:
+    if name not in _BLOCKS or _BLOCKS[name][0] not in settings:
         return 0
     key = _BLOCKS[name][0]
-    block = parse_size(said[key])
-    if wrong := _block_mistake(name, block):
-        raise ValueError(f"invalid setting {key}={said[key]}: {wrong}")
+    block = parse_size(settings[key])
+    if problem := _check_block_size(name, block):
+        raise ValueError(f"invalid setting {key}={settings[key]}: {problem}")
     return block
 
 
-def _block_mistake(name: str, block: int) -> str:
+def _check_block_size(name: str, block: int) -> str:
     """Return why the workload cannot use this block size, or an empty string if it can."""
-    least = _BLOCKS[name][1]
-    if least <= block <= _BLOCK_BYTES_MAX and block % least == 0:
+    minimum = _BLOCKS[name][1]
+    if minimum <= block <= _BLOCK_BYTES_MAX and block % minimum == 0:
         return ""
-    return f"expected a multiple of {least} bytes, at most {_BLOCK_BYTES_MAX}"
+    return f"expected a multiple of {minimum} bytes, at most {_BLOCK_BYTES_MAX}"
 
 
-def _rate_of(name: str, text: str, block: int) -> int:
+def _parse_workload_rate(name: str, text: str, block: int) -> int:
     """Parse a rate into bytes per second.
 
     For a disk workload, `200/s` means 200 blocks per second.
@@ -100,7 +100,7 @@ def block_bytes(workload: Workload) -> int:
     return workload.block_bytes or _BLOCKS[workload.name][1]
 
 
-def why_no_disk(workload: Workload, disks_bytes: tuple[int, ...]) -> str | None:
+def check_workload_disks(workload: Workload, disks_bytes: tuple[int, ...]) -> str | None:
     """Return an error message if the VM's disks do not suit the workload, otherwise None.
 
     A guest uses only the first disk.
@@ -108,17 +108,17 @@ def why_no_disk(workload: Workload, disks_bytes: tuple[int, ...]) -> str | None:
     if workload.name not in DISK_WORKLOADS:
         return None
     block = block_bytes(workload)
-    if wrong := _block_mistake(workload.name, block):
-        return f"Workload {workload.name} cannot write blocks of {block} bytes: {wrong}."
+    if problem := _check_block_size(workload.name, block):
+        return f"Workload {workload.name} cannot write blocks of {block} bytes: {problem}."
     if not disks_bytes:
         return (
             f"Workload {workload.name} needs a virtual disk, but the VM has none: give it a disk "
             "on a shared volume."
         )
-    least = (LOG_PLACES + 1) * block
-    if disks_bytes[0] < least:
+    minimum = (LOG_BLOCKS + 1) * block
+    if disks_bytes[0] < minimum:
         return (
-            f"Workload {workload.name} needs a virtual disk of at least {least} bytes for "
+            f"Workload {workload.name} needs a virtual disk of at least {minimum} bytes for "
             f"{block}-byte blocks, but the VM's first disk has {disks_bytes[0]} bytes."
         )
     return None

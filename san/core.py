@@ -117,7 +117,7 @@ class Core:
             session.handle(pdu)
         except IscsiError as error:
             session.reject(pdu, RejectReason.PROTOCOL_ERROR)
-            self._lost(number, error.sentence)
+            self._lost(number, error.message)
         else:
             if not session.is_open:
                 self._lost(number, "logged out")
@@ -129,7 +129,7 @@ class Core:
         session = connection.session
         if session is not None and isinstance(error, DigestMismatch) and error.header is not None:
             session.send(Reject(RejectReason.DATA_DIGEST, *session.numbers(), data=error.header))
-        self._lost(number, error.sentence)
+        self._lost(number, error.message)
 
     def _lost(self, number: int, reason: str) -> None:
         connection = self._connections.pop(number, None)
@@ -190,8 +190,8 @@ class Core:
         if pdu.tsih:
             known = any(one.isid == pdu.isid.hex() for one in self._sessions)
             if known:
-                sentence = "a second connection: a session has one here"
-                return refuse(pdu, LoginStatus.TOO_MANY_CONNECTIONS, sentence)
+                message = "a second connection: a session has one here"
+                return refuse(pdu, LoginStatus.TOO_MANY_CONNECTIONS, message)
             return refuse(pdu, LoginStatus.NO_SESSION, f"there is no session {pdu.tsih}")
         if step.result is not None and len(self._connections) > self.config.sessions_max:
             return refuse(pdu, LoginStatus.OUT_OF_RESOURCES, "too many sessions")

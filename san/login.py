@@ -32,8 +32,8 @@ REQUESTS_MAX = 32
 class LoginRefused(Exception):
     """The login ends with this status; the sentence is for the log."""
 
-    def __init__(self, status: LoginStatus, sentence: str) -> None:
-        super().__init__(sentence)
+    def __init__(self, status: LoginStatus, message: str) -> None:
+        super().__init__(message)
         self.status = status
 
 
@@ -92,14 +92,14 @@ class Login:
         except LoginRefused as refused:
             return self.refuse(request, refused.status, str(refused))
         except BadChap as error:
-            return self.refuse(request, LoginStatus.AUTHENTICATION_FAILED, error.sentence)
+            return self.refuse(request, LoginStatus.AUTHENTICATION_FAILED, error.message)
         except IscsiError as error:
-            return self.refuse(request, LoginStatus.INITIATOR_ERROR, error.sentence)
+            return self.refuse(request, LoginStatus.INITIATOR_ERROR, error.message)
 
-    def refuse(self, request: LoginRequest, status: LoginStatus, sentence: str) -> LoginStep:
+    def refuse(self, request: LoginRequest, status: LoginStatus, message: str) -> LoginStep:
         """The end of it, also for reasons that this machine does not know."""
         response = self._response(request, request.csg, 0, False, b"", status)
-        return LoginStep(response, failure=sentence)
+        return LoginStep(response, failure=message)
 
     def _step(self, request: LoginRequest) -> LoginStep:
         self._check_frame(request)

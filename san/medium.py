@@ -113,7 +113,7 @@ class Failure(enum.Enum):
 class MediumFailed(ClusterError):
     """A deed was not done, or not known to be: `failure` says how it ended."""
 
-    def __init__(self, failure: Failure, sentence: str, block: int | None = None) -> None:
-        super().__init__(sentence)
+    def __init__(self, failure: Failure, message: str, block: int | None = None) -> None:
+        super().__init__(message)
         self.failure = failure
         self.block = block

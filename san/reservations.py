@@ -316,5 +316,5 @@ class Reservations:
             del self.keys[one]
 
 
-def _bad_parameters(sentence: str) -> IllegalRequest:
-    return IllegalRequest(INVALID_FIELD_IN_PARAMETERS, sentence)
+def _bad_parameters(message: str) -> IllegalRequest:
+    return IllegalRequest(INVALID_FIELD_IN_PARAMETERS, message)

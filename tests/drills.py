@@ -110,7 +110,7 @@ def stale_start() -> SimCluster:
     assert agent is not None
     home = ClusterId(str(agent.core.record.cluster))
     term = Term(cluster.truth.term)
-    agent.feed(events.Told(StartVm(home, term, agent.incarnation, VM, epoch, SPEC)))
+    agent.feed(events.MessageReceived(StartVm(home, term, agent.incarnation, VM, epoch, SPEC)))
     cluster.run(5.0)
     all_is_well(cluster)
     return cluster

@@ -22,8 +22,8 @@ from coordinator.storage.disks import fencing
 from coordinator.store import interface as store
 from coordinator.store.interface import Indefinite
 from coordinator.store.rows import VIEW
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, Pen
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import TxnWriter, WriteSet
 from lab.simulation import migration as simmigration
 from lab.simulation import vms as simvms
 from protocol.messages import Decided
@@ -173,7 +173,7 @@ def decide_an_abort_by_a_read() -> contextlib.AbstractContextManager[None]:
 
         return hasty
 
-    return instead(Pen, "answered", broken)
+    return instead(TxnWriter, "answered", broken)
 
 
 def tell_what_was_read() -> contextlib.AbstractContextManager[None]:
@@ -182,8 +182,8 @@ def tell_what_was_read() -> contextlib.AbstractContextManager[None]:
     def broken(tick: Any) -> Any:
         def hasty(self: Any) -> None:
             tick(self)
-            attempt = getattr(self._desk.pen, "_believed_open", None)
-            row = None if attempt is None else self._desk.scene.book.attempts.get(attempt)
+            attempt = getattr(self._context.writer, "_believed_open", None)
+            row = None if attempt is None else self._context.state.cache.attempts.get(attempt)
             if row is not None and row.decision is Decision.OPEN:
                 for is_source in (True, False):
                     self._tell_decided(row, is_source, Decision.ABORTED)
@@ -215,13 +215,13 @@ def commit_without_comparing_the_view() -> contextlib.AbstractContextManager[Non
         def blind(self: Any, scene: Any) -> Any:
             with instead(type(scene), "may_own", lambda _: lambda *_args: True):
                 made = draft(self, scene)
-            if isinstance(made, Draft):
-                made = replace(made, relies=tuple(k for k in made.relies if k != VIEW))
+            if isinstance(made, WriteSet):
+                made = replace(made, read_set=tuple(k for k in made.read_set if k != VIEW))
             return made
 
         return blind
 
-    return instead(coordinator_attempts.Commit, "draft", broken)
+    return instead(coordinator_attempts.Commit, "prepare", broken)
 
 
 def admit_two_migrations() -> contextlib.AbstractContextManager[None]:
@@ -239,7 +239,7 @@ def forget_processors() -> contextlib.AbstractContextManager[None]:
 def decide_on_after_changed_votes() -> contextlib.AbstractContextManager[None]:
     """The next view does not wait until leases by the votes before have ended."""
     calm = property(lambda scene: 0.0, lambda scene, until: None)
-    return instead(Scene, "calm_until", lambda _: calm)
+    return instead(CoreState, "calm_until", lambda _: calm)
 
 
 def tell_of_a_death_after_the_end() -> contextlib.AbstractContextManager[None]:
@@ -347,7 +347,7 @@ def consent_before_the_target_has_it() -> contextlib.AbstractContextManager[None
             after, actions = last_pages_sent(state, sent, order, here)
             if isinstance(after, Deciding):
                 return after, actions
-            deciding, consented = source.consent(after.switch, order, here)
+            deciding, consented = source.consent(after.switchover, order, here)
             return deciding, (*actions, *consented)
 
         return hasty

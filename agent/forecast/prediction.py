@@ -12,7 +12,7 @@ from agent.forecast.working_set import Curve
 from agent.policies import Policy, Seen
 from agent.policies.basic import PostCopyAfter, Windows2008R2
 from protocol.messages import Figure, Forecast, Savings, Spread, WayAhead, Window
-from protocol.migration_options import Compress, Travel
+from protocol.migration_options import Compress, MigrationOptions
 from protocol.names import PAGE_BYTES
 
 HEADERS = 0.005
@@ -104,7 +104,7 @@ _SLOW = {"likely": "likely", "least": "most", "most": "least"}
 """A wire at its fastest goes with the least of all times."""
 
 
-def load_of(sample: Sample, travel: Travel, savings: Savings | None, fast: str) -> Load:
+def load_of(sample: Sample, travel: MigrationOptions, savings: Savings | None, fast: str) -> Load:
     """What is to travel; least is saved where the wire is slowest."""
     packs, slow = travel.compress is not Compress.OFF, _SLOW[fast]
     packed = min(sample.packed_share, 1.0) if packs else 1.0
@@ -119,7 +119,7 @@ def load_of(sample: Sample, travel: Travel, savings: Savings | None, fast: str) 
     return Load(sample.pages, zeros, first, travel.marking, sample.places, later, page_s)
 
 
-def wire_speed(sample: Sample, way: WayAhead, travel: Travel, fast: str) -> float:
+def wire_speed(sample: Sample, way: WayAhead, travel: MigrationOptions, fast: str) -> float:
     """Bytes on the wire a second: what the wire can, what it may, and what compressing can feed."""
     speed = _of(way.wire_bytes_per_s, fast)
     if travel.rate_bytes_per_s:
@@ -141,7 +141,9 @@ def _outcome(played: Played, way: WayAhead, slow: str) -> Outcome:
     return Outcome(float(len(played.rounds)), float(played.wire_bytes), total_s, blackout_s)
 
 
-def _limit(load: Load, sample: Sample, way: WayAhead, passes_max: int, travel: Travel) -> Outcome:
+def _limit(
+    load: Load, sample: Sample, way: WayAhead, passes_max: int, travel: MigrationOptions
+) -> Outcome:
     """What the stop rules alone allow: each pass sends every page, on the slowest wire."""
     passes = passes_max + 1
     all_bytes = load.pages * PAGE_BYTES * load.later_share

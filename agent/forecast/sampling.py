@@ -6,7 +6,7 @@ that lead a migration.
 
 from dataclasses import replace
 
-from agent.actions import SampleWrites, Tell
+from agent.actions import SampleWrites, SendToCoordinator
 from agent.config import AgentConfig, Limits
 from agent.forecast.prediction import Sample, predict
 from agent.forecast.working_set import joined
@@ -25,7 +25,7 @@ def told(
 ) -> Outcome:
     """Watch the guest, or say why not."""
     if reason := _why_not(order, vms, config, is_migrating):
-        return [Tell(refused(order, reason))]
+        return [SendToCoordinator(refused(order, reason))]
     return [SampleWrites(order, config.limits, config.policies)]
 
 

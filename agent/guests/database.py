@@ -6,7 +6,7 @@ been flushed to the table. So after a crash the log has every page that the tabl
 torn. Reads are compared with what memory says was acknowledged: an old, torn or misplaced page
 ends the guest with a sentence.
 
-The disk: `LOG_PLACES` blocks of log, then the table. A block of either is the image of a page.
+The disk: `LOG_BLOCKS` blocks of log, then the table. A block of either is the image of a page.
 Memory holds one word for each page: the sequence of its last acknowledged write.
 """
 
@@ -28,7 +28,7 @@ from agent.guests.disk_guest import (
 )
 from agent.guests.disk_queue import SLOTS, Answer, Bytes, Deed
 from agent.guests.pages import MASK, advanced, mixed
-from protocol.workload import LOG_PLACES, WORKLOADS
+from protocol.workload import LOG_BLOCKS, WORKLOADS
 
 TORN = MASK
 """Instead of a sequence: the page is not whole, and the log must have it."""
@@ -53,7 +53,7 @@ class Database(DiskGuest):
     @property
     def table_pages(self) -> int:
         """As many as memory and disk have room for, or as many as the set says."""
-        room = self._disk_bytes // self._block_bytes - LOG_PLACES
+        room = self._disk_bytes // self._block_bytes - LOG_BLOCKS
         wanted = max(1, (self._set_bytes or _TABLE_BYTES) // self._block_bytes)
         return min(room, len(self._own), wanted)
 
@@ -90,7 +90,7 @@ class Database(DiskGuest):
 
     def _redo(self) -> int:
         """One place of the log after the other, in slot 0: read it, and put a newer page right."""
-        while (place := self._word(TAKEN)) < LOG_PLACES:
+        while (place := self._word(TAKEN)) < LOG_BLOCKS:
             if self._queue.is_free(0):
                 self._queue.ask(0, Deed.READ, place * self._block_bytes, self._block_bytes)
             answer = self._queue.answer(0)
@@ -175,11 +175,11 @@ class Database(DiskGuest):
             return False
         if writes:
             sequence = self._word(NEXT)
-            if sequence - self._word(_FLUSHED) > LOG_PLACES:
+            if sequence - self._word(_FLUSHED) > LOG_BLOCKS:
                 return self._flush(slot, tags)
             owner = self._word(OWNER)
             seal(self._data(slot), RECORD, owner, sequence, self.epoch, page)
-            place = (sequence - 1) % LOG_PLACES * self._block_bytes
+            place = (sequence - 1) % LOG_BLOCKS * self._block_bytes
             self._ask(slot, Deed.WRITE_THROUGH, place, page, _Stage.LOGGING)
             self._set(NEXT, sequence + 1)
         else:
@@ -197,7 +197,7 @@ class Database(DiskGuest):
         self._queue.ask(slot, deed, offset, self._block_bytes, tag=page << 2 | stage)
 
     def _place(self, page: int) -> int:
-        return (LOG_PLACES + page) * self._block_bytes
+        return (LOG_BLOCKS + page) * self._block_bytes
 
     def _expected(self, page: int) -> int:
         return int(self._own[page])

@@ -13,7 +13,7 @@ from agent.guests.pages import MAGIC, MASK, PAGE_WORDS, Marks, Pages
 from agent.guests.workloads import RegistersLost, validate_workload
 from protocol.errors import ClusterError
 from protocol.names import PAGE_BYTES, Workload
-from protocol.workload import block_bytes, why_no_disk
+from protocol.workload import block_bytes, check_workload_disks
 
 # Words of page 0.
 MAGIC_WORD, KIND, STEPS, PHASE, OWNER, BLOCK, ASKED, TAKEN, NEXT, ACKED, LINK, FIRST = range(12)
@@ -52,7 +52,7 @@ class DiskGuest(abc.ABC):
     def __init__(
         self, workload: Workload, memory: Pages, disk_bytes: int, marks: Marks | None = None
     ) -> None:
-        if wrong := why_no_disk(workload, (disk_bytes,) if disk_bytes else ()):
+        if wrong := check_workload_disks(workload, (disk_bytes,) if disk_bytes else ()):
             raise DiskBroken(wrong)
         if wrong := validate_workload(workload, len(memory) * PAGE_BYTES):
             raise DiskBroken(wrong)

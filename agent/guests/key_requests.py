@@ -126,8 +126,8 @@ def _text(data: bytes | None) -> bytes:
     return b"$-1\r\n" if data is None else b"$%d\r\n%s\r\n" % (len(data), data)
 
 
-def _error(sentence: str) -> bytes:
-    return f"-{sentence}\r\n".encode()
+def _error(message: str) -> bytes:
+    return f"-{message}\r\n".encode()
 
 
 _NO_ROOM = _error(

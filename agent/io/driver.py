@@ -237,7 +237,7 @@ class Driver:
                 self._witness.go(action)
             case actions.StoreCopy() | actions.FetchCopy():
                 self._copies.go(action)
-            case actions.Tell(message):
+            case actions.SendToCoordinator(message):
                 self._link.tell(message)
             case actions.Persist(record):
                 # On the loop and not beside it: what follows must not begin before this is on
@@ -246,7 +246,7 @@ class Driver:
             case actions.CloseLink(reason):
                 self._log.info("hang-up", reason=reason)
                 self._link.hang_up()
-            case actions.Note(level, text, vm, node):
+            case actions.Log(level, text, vm, node):
                 where = {"vm": vm, "node": node}
                 self._log.say(level, text, **{k: v for k, v in where.items() if v})
             case actions.Rejoin(reason):
@@ -319,7 +319,7 @@ class Driver:
                 self._source.send_round(action)
             case actions.SendLastPages():
                 self._source.send_last_pages(action)
-            case actions.SayToPeer(attempt, message):
+            case actions.SendToPeer(attempt, message):
                 for side in (self._source, self._target):
                     if side.has(attempt):
                         side.say(attempt, message)

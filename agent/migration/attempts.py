@@ -6,10 +6,10 @@ import collections
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
 
-from agent.actions import Action, DestroyVm, SetHolds, Tell
+from agent.actions import Action, DestroyVm, SendToCoordinator, SetHolds
 from agent.config import Limits
 from agent.migration import source, source_states, target, target_states
-from agent.migration.context import Here, LeaderHeard, VmLost, carried_out, gave_up
+from agent.migration.context import LeaderHeard, NodeContext, VmLost, carried_out, gave_up
 from agent.migration.postcopy.events import LoseVm, PeerLeft, Superseded
 from agent.vm.registry import Outcome, Phase, Vms
 from protocol.messages import AttemptReport, Decided, Ended, Migrate, Reserve
@@ -90,7 +90,7 @@ class Attempts:
     """Feeds each machine what concerns it, and keeps the books of what it does to its VM."""
 
     def __init__(
-        self, vms: Vms, memory_bytes: int, limits: Limits, here: Callable[[VmName], Here]
+        self, vms: Vms, memory_bytes: int, limits: Limits, context: Callable[[VmName], NodeContext]
     ) -> None:
         self.sides: dict[AttemptId, Side] = {}
         self.story: collections.deque[Line] = collections.deque(maxlen=256)
@@ -98,7 +98,7 @@ class Attempts:
         self._vms = vms
         self._memory_bytes = memory_bytes
         self._limits = limits
-        self._here = here
+        self._here = context
 
     # ---- orders
 
@@ -108,13 +108,13 @@ class Attempts:
         """
         if self._is_known(order):
             return self._told_again(order.attempt, now)
-        here = self._here(order.vm)
+        context = self._here(order.vm)
         if reason := self._why_no_place(order):
-            told = gave_up(order, here, Step.RESERVE, reason)
+            told = gave_up(order, context, Step.RESERVE, reason)
             self.sides[order.attempt] = TargetSide(order, target_states.GivenUp(told, cleared=True))
-            return [Tell(told)]
+            return [SendToCoordinator(told)]
         self._vms.reserve(order.vm, order.epoch, order.spec)
-        state, actions = target.begin(order, here)
+        state, actions = target.begin(order, context)
         self.sides[order.attempt] = TargetSide(order, state)
         return list(actions)
 
@@ -122,16 +122,16 @@ class Attempts:
         """S4. As for `reserve`."""
         if self._is_known(order):
             return self._told_again(order.attempt, now)
-        here = self._here(order.vm)
-        if reason := self._why_no_start(order) or here.policies.why_not(order.policy):
-            told = gave_up(order, here, Step.CONNECT, reason)
+        context = self._here(order.vm)
+        if reason := self._why_no_start(order) or context.policies.why_not(order.policy):
+            told = gave_up(order, context, Step.CONNECT, reason)
             # A VM that is not here, or moves in another attempt, is not this attempt's to hold or
             # release.
             lost = order.vm not in self._vms.vms or self.moves(order.vm)
             self.sides[order.attempt] = SourceSide(order, source_states.GivenUp(told, lost))
-            return [Tell(told)]
+            return [SendToCoordinator(told)]
         self._vms.see(order.vm, order.epoch)
-        state, actions = source.begin(order, here)
+        state, actions = source.begin(order, context)
         self.sides[order.attempt] = SourceSide(order, state)
         return list(actions)
 
@@ -146,13 +146,16 @@ class Attempts:
             return self._told_again(decided.attempt, now)
         vm = self._vms.vms.get(decided.vm)
         is_source = vm is not None and vm.phase is Phase.HERE
-        here = self._here(decided.vm)
+        context = self._here(decided.vm)
         stays = is_source == (decided.decision is Decision.ABORTED)
-        ended = carried_out(decided, here, stays)
+        ended = carried_out(decided, context, stays)
         self._remember(Memory(decided.vm, Epoch(decided.epoch - 1), ended))
         if vm is None or not ended.is_source or decided.epoch <= vm.epoch or self.moves(vm.vm):
-            return [Tell(ended)]
-        return [*self._carried([SetHolds(vm.vm, decided.epoch, vm.holds)]), Tell(ended)]
+            return [SendToCoordinator(ended)]
+        return [
+            *self._carried([SetHolds(vm.vm, decided.epoch, vm.holds)]),
+            SendToCoordinator(ended),
+        ]
 
     def _why_no_place(self, order: Reserve) -> str | None:
         if self._vms.is_stale(order.vm, order.epoch):
@@ -205,16 +208,16 @@ class Attempts:
         side = self.sides.get(attempt)
         if side is None:
             return []
-        here, was = self._here(side.order.vm), side.state
+        context, was = self._here(side.order.vm), side.state
         actions: Iterable[Action]
         try:
             match side:
                 case SourceSide(order, state):
                     assert isinstance(event, source_states.Event)
-                    side.state, actions = source.step(state, event, order, here, now)
+                    side.state, actions = source.step(state, event, order, context, now)
                 case TargetSide(order, place):
                     assert isinstance(event, target_states.Event)
-                    side.state, actions = target.step(place, event, order, here, now)
+                    side.state, actions = target.step(place, event, order, context, now)
         except AssertionError as bug:
             bug.add_note("\n".join(map(str, self.story)))
             raise
@@ -270,7 +273,7 @@ class Attempts:
         if attempt in self.sides:
             return self.feed(attempt, LeaderHeard(), now)
         ended = self._ended[attempt].told
-        return [Tell(replace(ended, term=self._here(VmName("")).term))]
+        return [SendToCoordinator(replace(ended, term=self._here(VmName("")).term))]
 
     def _is_known(self, order: Reserve | Migrate) -> bool:
         """The attempt has begun here. One that ended is never ordered under a later term: then the

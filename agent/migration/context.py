@@ -19,7 +19,7 @@ class IllegalEvent(AssertionError):
 
 
 @dataclass(frozen=True, slots=True)
-class Here:
+class NodeContext:
     """What a machine may know of its node when something happens.
 
     `linked`: a coordinator that leads stands at the other end of the control link. `holds`: the
@@ -61,7 +61,7 @@ class VmLost:
 # ---- What both say to the coordinator
 
 
-def gave_up(order: Migrate | Reserve, here: Here, at: Step, reason: str) -> GaveUp:
+def gave_up(order: Migrate | Reserve, here: NodeContext, at: Step, reason: str) -> GaveUp:
     """This end has ended alone, at that step."""
     return GaveUp(
         here.cluster,
@@ -76,7 +76,7 @@ def gave_up(order: Migrate | Reserve, here: Here, at: Step, reason: str) -> Gave
     )
 
 
-def carried_out(decided: Decided, here: Here, is_source: bool) -> Ended:
+def carried_out(decided: Decided, here: NodeContext, is_source: bool) -> Ended:
     """This end has carried out what was decided."""
     return Ended(
         here.cluster,

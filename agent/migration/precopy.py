@@ -7,18 +7,18 @@ memory, the source tracks what has not arrived, and each side aborts on its own 
 
 from dataclasses import replace
 
-from agent.actions import Action, Note, SendRound, SetThrottle
-from agent.migration.context import Here
+from agent.actions import Action, Log, SendRound, SetThrottle
+from agent.migration.context import NodeContext
 from agent.migration.reconnect_events import CopyBroke, Reconnect, Reconnected
 from agent.migration.source_states import (
     Copying,
     Event,
     Landing,
     Next,
+    PrecopyProgress,
     Ready,
     Reconnecting,
     State,
-    Trip,
     progress,
     throttle_of,
 )
@@ -31,15 +31,17 @@ RESUMES_MAX = 20
 """A round whose connection breaks more often than this is not worth another try."""
 
 
-def decision_on(trip: Trip, order: Migrate, here: Here, lag_s: float = 0.0) -> Decision | Failed:
+def decision_on(
+    precopy: PrecopyProgress, order: Migrate, context: NodeContext, lag_s: float = 0.0
+) -> Decision | Failed:
     """What the order's policy makes of the trip so far. The limit that it is told of is the one
     that holds on this network.
     """
-    limits = here.limits
+    limits = context.limits
     seen = Seen(
-        trip.rounds,
-        here.pages_total,
-        replace(order.travel, rate_bytes_per_s=order.rate_on(trip.network)),
+        precopy.rounds,
+        context.pages_total,
+        replace(order.travel, rate_bytes_per_s=order.rate_on(precopy.network)),
         limits.blackout_max_s,
         limits.rounds_max,
         limits.bound_rounds,
@@ -48,22 +50,24 @@ def decision_on(trip: Trip, order: Migrate, here: Here, lag_s: float = 0.0) -> D
         limits.switch_s,
     )
     try:
-        policy = here.policies.find(order.policy)
+        policy = context.policies.find(order.policy)
     except Refused as refused:  # it was found before, but a plug-in may think again
         return Failed(str(refused))
     return ask(policy, seen)
 
 
-def another(trip: Trip, asked: Another, order: Migrate) -> tuple[Copying, tuple[Action, ...]]:
+def another(
+    precopy: PrecopyProgress, asked: Another, order: Migrate
+) -> tuple[Copying, tuple[Action, ...]]:
     """The next round as the policy wants it, and never faster than whoever asked allows."""
     actions: list[Action] = []
-    if asked.throttle != trip.throttle:
+    if asked.throttle != precopy.throttle:
         said = f"Attempt {order.attempt}: {asked.reason}"
-        actions += [SetThrottle(order.vm, asked.throttle), Note("info", said, order.vm)]
-    rates = (order.rate_on(trip.network), int(asked.rate_bytes_per_s))
+        actions += [SetThrottle(order.vm, asked.throttle), Log("info", said, order.vm)]
+    rates = (order.rate_on(precopy.network), int(asked.rate_bytes_per_s))
     least = min((rate for rate in rates if rate), default=0)
-    actions.append(SendRound(order.attempt, len(trip.rounds), least))
-    return Copying(replace(trip, asked=asked, throttle=asked.throttle)), tuple(actions)
+    actions.append(SendRound(order.attempt, len(precopy.rounds), least))
+    return Copying(replace(precopy, asked=asked, throttle=asked.throttle)), tuple(actions)
 
 
 def unthrottled(state: State, order: Migrate) -> tuple[Action, ...]:
@@ -74,62 +78,68 @@ def unthrottled(state: State, order: Migrate) -> tuple[Action, ...]:
 # ---- Resuming a round after its connection broke
 
 
-def resume(state: State, event: Event, order: Migrate, here: Here, now: float) -> Next | None:
+def resume(
+    state: State, event: Event, order: Migrate, context: NodeContext, now: float
+) -> Next | None:
     """None: it is as in every state before the consent."""
     match state, event:
-        case ((Copying(trip) | Landing(trip) | Ready(trip)), CopyBroke(_, reason)) if (
-            here.limits.resume_grace_s > 0 and trip.resumed < RESUMES_MAX
+        case ((Copying(precopy) | Landing(precopy) | Ready(precopy)), CopyBroke(_, reason)) if (
+            context.limits.resume_grace_s > 0 and precopy.resumed < RESUMES_MAX
         ):
-            return _cut(state, trip, reason, order, here, now)
+            return _cut(state, precopy, reason, order, context, now)
         case Reconnecting(), CopyBroke():
             return state, ()  # of a connection that has not even stood
-        case Reconnecting(trip, since_s), Reconnected(_, network):
-            stood_s = trip.stood_s + now - since_s
-            trip = replace(trip, network=network, resumed=trip.resumed + 1, stood_s=stood_s)
+        case Reconnecting(precopy, since_s), Reconnected(_, network):
+            stood_s = precopy.stood_s + now - since_s
+            precopy = replace(
+                precopy, network=network, resumed=precopy.resumed + 1, stood_s=stood_s
+            )
             said = f"Attempt {order.attempt} goes on over {network} after {now - since_s:.1f} s."
-            after, actions = another(trip, trip.asked, order)
-            told = progress(order, here, _at(trip), trip)
-            return after, (Note("info", said, order.vm), told, *actions)
+            after, actions = another(precopy, precopy.asked, order)
+            told = progress(order, context, _at(precopy), precopy)
+            return after, (Log("info", said, order.vm), told, *actions)
     return None
 
 
 def _cut(
     state: Copying | Landing | Ready,
-    trip: Trip,
+    precopy: PrecopyProgress,
     reason: str,
     order: Migrate,
-    here: Here,
+    context: NodeContext,
     now: float,
 ) -> Next:
     """The guest's time is its own meanwhile. A round that was sent and has not landed counts as
     under way.
     """
-    calm = replace(trip, throttle=0.0)
+    calm = replace(precopy, throttle=0.0)
     match state:
         case Landing():
-            calm = replace(calm, rounds=trip.rounds[:-1])
+            calm = replace(calm, rounds=precopy.rounds[:-1])
         case Ready(since_s=since_s):
-            calm = replace(calm, waited_s=trip.waited_s + now - since_s)
-    said = f"The connection of attempt {order.attempt} over {trip.network} broke: {reason}"
+            calm = replace(calm, waited_s=precopy.waited_s + now - since_s)
+    said = f"The connection of attempt {order.attempt} over {precopy.network} broke: {reason}"
     return Reconnecting(calm, now, reason), (
         *unthrottled(state, order),
-        Note("warning", said, order.vm),
-        progress(order, here, _at(calm), calm, reason=said),
-        Reconnect(order.attempt, len(calm.rounds), trip.network),
+        Log("warning", said, order.vm),
+        progress(order, context, _at(calm), calm, reason=said),
+        Reconnect(order.attempt, len(calm.rounds), precopy.network),
     )
 
 
-def stamped(record: RoundRecord, trip: Trip) -> RoundRecord:
+def stamped(record: RoundRecord, precopy: PrecopyProgress) -> RoundRecord:
     """The record of a round, with what came between."""
-    if not trip.resumed:
+    if not precopy.resumed:
         return record
-    return replace(record, resumed=trip.resumed, stood_s=trip.stood_s, resumed_over=trip.network)
+    return replace(
+        record, resumed=precopy.resumed, stood_s=precopy.stood_s, resumed_over=precopy.network
+    )
 
 
-def landed(trip: Trip) -> Trip:
+def landed(precopy: PrecopyProgress) -> PrecopyProgress:
     """The round is over; the next one has not been interrupted yet."""
-    return replace(trip, resumed=0, stood_s=0.0)
+    return replace(precopy, resumed=0, stood_s=0.0)
 
 
-def _at(trip: Trip) -> Step:
-    return Step.ROUND if trip.rounds else Step.FIRST_ROUND
+def _at(precopy: PrecopyProgress) -> Step:
+    return Step.ROUND if precopy.rounds else Step.FIRST_ROUND

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
-from agent.actions import Action, Tell
+from agent.actions import Action, SendToCoordinator
 from agent.config import Limits
 from agent.events import (
     Connected,
@@ -18,7 +18,7 @@ from agent.events import (
     RoundSent,
     VmDestroyed,
 )
-from agent.migration.context import DeadlinePassed, Here, LeaderHeard, Move, VmLost, mermaid
+from agent.migration.context import DeadlinePassed, LeaderHeard, Move, NodeContext, VmLost, mermaid
 from agent.migration.postcopy.events import SourcePullEvent
 from agent.migration.reconnect_events import CopyBroke, Reconnected
 from agent.policies import Another
@@ -29,7 +29,7 @@ NOTHING_ASKED = Another("Nothing was asked yet.")
 
 
 @dataclass(frozen=True, slots=True)
-class Trip:
+class PrecopyProgress:
     """What has travelled. `waited_s`: how long a finished pre-copy waited for a coordinator.
     `asked`: what the policy wants of the rounds, `throttle`: what the guest loses at this moment.
     `post_copy`: what is left travels after the switch. `opened`: the target has opened the disks
@@ -51,10 +51,10 @@ class Trip:
 
 
 @dataclass(frozen=True, slots=True)
-class Switch:
+class Switchover:
     """The blackout so far: asked for at `asked_s`; the part that now runs began at `part_s`."""
 
-    trip: Trip
+    precopy: PrecopyProgress
     asked_s: float
     part_s: float
     steps: int = 0
@@ -64,7 +64,7 @@ class Switch:
     at_once: bool = False
     """The target was asked for everything when the guest stood, and answers when it has it."""
 
-    def ended(self, now: float, *names_and_seconds: tuple[str, float]) -> "Switch":
+    def ended(self, now: float, *names_and_seconds: tuple[str, float]) -> "Switchover":
         parts = tuple(Part(name, max(0.0, seconds)) for name, seconds in names_and_seconds)
         return replace(self, parts=self.parts + parts, part_s=now)
 
@@ -80,7 +80,7 @@ class Copying:
     streams.
     """
 
-    trip: Trip
+    precopy: PrecopyProgress
     landed: bool = False
 
 
@@ -88,7 +88,7 @@ class Copying:
 class Landing:
     """S5, S6: a round was sent at `since_s`, the target has not all of it yet."""
 
-    trip: Trip
+    precopy: PrecopyProgress
     since_s: float = 0.0
 
 
@@ -98,7 +98,7 @@ class Reconnecting:
     that was. The guest runs on, and loses no time.
     """
 
-    trip: Trip
+    precopy: PrecopyProgress
     since_s: float
     reason: str = ""
 
@@ -107,7 +107,7 @@ class Reconnecting:
 class Ready:
     """S7 is decided, but no coordinator could hear the consent: the guest runs on."""
 
-    trip: Trip
+    precopy: PrecopyProgress
     since_s: float
 
 
@@ -118,7 +118,7 @@ class Listing:
     go of them. Then all is `ready`, and only a coordinator may be missing.
     """
 
-    trip: Trip
+    precopy: PrecopyProgress
     since_s: float
     opening: bool = False
     ready: bool = False
@@ -129,14 +129,14 @@ class Listing:
 class Pausing:
     """S8: the guest was asked to stop at its next instruction boundary."""
 
-    switch: Switch
+    switchover: Switchover
 
 
 @dataclass(frozen=True, slots=True)
 class Draining:
     """S8: the guest stands still; so many requests to its disk have not been answered yet."""
 
-    switch: Switch
+    switchover: Switchover
     unanswered: int
 
 
@@ -146,7 +146,7 @@ class SendingLast:
     asked for all at once has answered before our own streams.
     """
 
-    switch: Switch
+    switchover: Switchover
     opened: bool = False
 
 
@@ -156,35 +156,35 @@ class Digesting:
     that the target will not lack.
     """
 
-    switch: Switch
+    switchover: Switchover
 
 
 @dataclass(frozen=True, slots=True)
 class AwaitingState:
     """S9: the target gathers what was sent, and proves it."""
 
-    switch: Switch
+    switchover: Switchover
 
 
 @dataclass(frozen=True, slots=True)
 class OpeningStorage:
     """S10: the target opens the VM's disks."""
 
-    switch: Switch
+    switchover: Switchover
 
 
 @dataclass(frozen=True, slots=True)
 class Consenting:
     """S11: all is ready, but no coordinator is there to be told; nothing is promised yet."""
 
-    switch: Switch
+    switchover: Switchover
 
 
 @dataclass(frozen=True, slots=True)
 class Deciding:
     """S11: the consent was told. Only the coordinator's store knows who has the VM now."""
 
-    switch: Switch
+    switchover: Switchover
     lost: bool = False
     served: RoundRecord | None = None
     """The target has heard of the commit first, and has all its pages already."""
@@ -197,7 +197,7 @@ class Serving:
     """
 
     ended: Ended
-    trip: Trip
+    precopy: PrecopyProgress
     broken_s: float | None = None
     has_left: bool = False
 
@@ -278,33 +278,33 @@ def step_of(state: State) -> Step:
     match state:
         case GivenUp(told):
             return told.step
-        case Copying(trip) | Reconnecting(trip) if not trip.rounds:
+        case Copying(precopy) | Reconnecting(precopy) if not precopy.rounds:
             return Step.FIRST_ROUND
-        case Landing(trip) if len(trip.rounds) == 1:
+        case Landing(precopy) if len(precopy.rounds) == 1:
             return Step.FIRST_ROUND
     return STEPS[type(state)]
 
 
 def progress(
     order: Migrate,
-    here: Here,
+    context: NodeContext,
     at: Step,
-    trip: Trip,
+    precopy: PrecopyProgress,
     record: RoundRecord | None = None,
     reason: str = "",
     moved_pages: int = 0,
     parts: tuple[Part, ...] = (),
-) -> Tell:
-    return Tell(
+) -> SendToCoordinator:
+    return SendToCoordinator(
         Progress(
-            here.cluster,
-            here.term,
-            here.incarnation,
+            context.cluster,
+            context.term,
+            context.incarnation,
             order.attempt,
             at,
-            trip.network,
-            here.pages_total,
-            sum(done.pages for done in trip.rounds) + moved_pages,
+            precopy.network,
+            context.pages_total,
+            sum(done.pages for done in precopy.rounds) + moved_pages,
             record,
             reason,
             parts,
@@ -315,10 +315,10 @@ def progress(
 def throttle_of(state: State) -> float:
     """What its guest loses of its time in that state."""
     match state:
-        case Copying(trip=trip) | Landing(trip=trip) | Ready(trip=trip):
-            return trip.throttle
+        case Copying(precopy=precopy) | Landing(precopy=precopy) | Ready(precopy=precopy):
+            return precopy.throttle
         case _ if isinstance(state, Switching | Deciding):
-            return state.switch.trip.throttle
+            return state.switchover.precopy.throttle
     return 0.0
 
 
@@ -330,10 +330,10 @@ def deadline_s(state: State, limits: Limits) -> float:
             return since_s + 2 * limits.pull_grace_s
         case Reconnecting(_, since_s):
             return since_s + limits.resume_grace_s
-        case Draining(switch):
-            return switch.asked_s + min(limits.drain_max_s, limits.switch_max_s)
+        case Draining(switchover):
+            return switchover.asked_s + min(limits.drain_max_s, limits.switch_max_s)
         case _ if isinstance(state, Switching):
-            return state.switch.asked_s + limits.switch_max_s
+            return state.switchover.asked_s + limits.switch_max_s
     return float("inf")
 
 

@@ -14,9 +14,9 @@ from agent.actions import (
     CloseStorage,
     DestroyVm,
     DigestMemory,
-    SayToPeer,
+    SendToCoordinator,
+    SendToPeer,
     SetHolds,
-    Tell,
 )
 from agent.events import (
     GuestPaused,
@@ -35,9 +35,9 @@ from agent.events import (
 )
 from agent.migration.context import (
     DeadlinePassed,
-    Here,
     IllegalEvent,
     LeaderHeard,
+    NodeContext,
     VmLost,
     carried_out,
     gave_up,
@@ -118,7 +118,7 @@ OfTheEdge = (
 """What only an order of an earlier state ends in."""
 
 
-def begin(order: Reserve, here: Here) -> Next:
+def begin(order: Reserve, context: NodeContext) -> Next:
     reserve = agent.actions.Reserve(
         order.cluster,
         order.attempt,
@@ -127,20 +127,20 @@ def begin(order: Reserve, here: Here) -> Next:
         Epoch(order.epoch + 1),
         order.spec,
         order.source.incarnation,
-        here.incarnation,
+        context.incarnation,
         order.token,
         order.source_certificate,
     )
     return Reserving(), (reserve,)
 
 
-def step(state: State, event: Event, order: Reserve, here: Here, now: float) -> Next:
+def step(state: State, event: Event, order: Reserve, context: NodeContext, now: float) -> Next:
     """The whole life of a target. No clock, no socket, no log."""
     match state, event:
         case Reserving(), ReserveDone():
-            return Listening(now), (_reserved(order, here),)
+            return Listening(now), (_reserved(order, context),)
         case Listening(), LeaderHeard():
-            return state, (_reserved(order, here),)
+            return state, (_reserved(order, context),)
         case Listening(), SourceConnected():
             return Receiving(), ()
         case Receiving(), RoundLanded(_, number, pages):
@@ -162,7 +162,7 @@ def step(state: State, event: Event, order: Reserve, here: Here, now: float) -> 
             if number < device.round:
                 return state, (_round_received(order, number, pages),)
             return _all_here(are_open, order)
-        case Receiving(), CopyBroke(_, reason) if here.limits.resume_grace_s > 0:
+        case Receiving(), CopyBroke(_, reason) if context.limits.resume_grace_s > 0:
             return AwaitingSource(now, reason), (AwaitSource(order.attempt),)
         case AwaitingSource(), SourceReturned(_, number):
             return Receiving(number - 1), ()
@@ -172,9 +172,9 @@ def step(state: State, event: Event, order: Reserve, here: Here, now: float) -> 
             return state, (CountMissing(order.attempt),)
         case _, MissingCounted(_, pages, reason, is_whole) if takes_names(state):
             if reason and not is_whole:
-                return _give_up(state, why_not_missing(reason), order, here)
+                return _give_up(state, why_not_missing(reason), order, context)
             after = state if reason else Received(Missing(pages))
-            return after, (SayToPeer(order.attempt, MissingTaken(order.attempt, pages, reason)),)
+            return after, (SendToPeer(order.attempt, MissingTaken(order.attempt, pages, reason)),)
         case ((Received() | Opening() | Prepared()), LateLanded(_, pages)) if awaits_late(state):
             return replace(state, missing=Missing(pages, has_late=True)), ()
         case Received(Missing() as missing), PeerSaid(_, DeviceState(digest=digest)) if digest:
@@ -183,51 +183,57 @@ def step(state: State, event: Event, order: Reserve, here: Here, now: float) -> 
             return compared(Missing(pages, has_late=True), order)
         case Digesting(missing), MemoryDigested(_, digest, verify_s):
             said = StateReceived(order.attempt, digest, verify_s)
-            return Received(missing), (SayToPeer(order.attempt, said),)
+            return Received(missing), (SendToPeer(order.attempt, said),)
         case Received(missing), PeerSaid(_, OpenStorage()):
             return Opening(missing), (_open(order),)
         case Opening(missing), StorageDone():
-            opened = SayToPeer(order.attempt, StorageOpened(order.attempt))
+            opened = SendToPeer(order.attempt, StorageOpened(order.attempt))
             return Prepared(missing=missing), (opened,)
     if isinstance(state, BeforePrepared):
-        return _before_prepared(state, event, order, here)
-    return _after_prepared(state, event, order, here, now)
+        return _before_prepared(state, event, order, context)
+    return _after_prepared(state, event, order, context, now)
 
 
-def _before_prepared(state: BeforePrepared, event: Event, order: Reserve, here: Here) -> Next:
+def _before_prepared(
+    state: BeforePrepared, event: Event, order: Reserve, context: NodeContext
+) -> Next:
     """What ends the attempt: until it has said that the disks are open the target can always give
     up.
     """
     match event:
         case ReserveFailed(_, reason) if isinstance(state, Reserving):
-            return _give_up(state, reason, order, here, cleared=True)
+            return _give_up(state, reason, order, context, cleared=True)
         case StorageFailed(_, reason) if opens_storage(state):
             why = f"The disks of {order.vm} could not be opened here: {reason}"
-            return _give_up(state, why, order, here)
+            return _give_up(state, why, order, context)
         case CopyBroke() if isinstance(state, AwaitingSource):
             return state, ()  # of a connection that has not even stood
         case PeerLost(_, reason) | CopyBroke(_, reason):
-            return _give_up(state, f"The source was lost: {reason}", order, here, tells_peer=False)
+            return _give_up(
+                state, f"The source was lost: {reason}", order, context, tells_peer=False
+            )
         case PeerSaid(_, Abandoned(_, reason)):
-            return _give_up(state, f"The source gave up: {reason}", order, here, tells_peer=False)
+            return _give_up(
+                state, f"The source gave up: {reason}", order, context, tells_peer=False
+            )
         case PeerSaid(_, RoundEnded()):
             return state, ()  # it lands when all its pages have, which the streams know
         case PeerSaid(_, message):
             said = type(message).__name__
-            return _give_up(state, f"The source said {said} out of turn.", order, here)
+            return _give_up(state, f"The source said {said} out of turn.", order, context)
         case VmLost(reason):
-            return _give_up(state, reason, order, here, cleared=True)
+            return _give_up(state, reason, order, context, cleared=True)
         case DeadlinePassed():
             if isinstance(state, AwaitingSource):
-                waited = f"it did not come back within {patience_s(here.limits):g} s"
+                waited = f"it did not come back within {patience_s(context.limits):g} s"
                 why = f"The source was lost: {state.reason}; {waited}."
-                return _give_up(state, why, order, here, tells_peer=False)
+                return _give_up(state, why, order, context, tells_peer=False)
             if not isinstance(state, Listening):
                 return state, ()
-            waited = f"within {here.limits.listen_max_s:g} s"
-            return _give_up(state, f"No source connected {waited}.", order, here)
+            waited = f"within {context.limits.listen_max_s:g} s"
+            return _give_up(state, f"No source connected {waited}.", order, context)
         case Decided(decision=Decision.ABORTED):
-            return _clear(event, order, here, opened=opens_storage(state))
+            return _clear(event, order, context, opened=opens_storage(state))
         case GuestPaused() | GuestSettled() | GuestResumed() | VmDestroyed() | LeaderHeard():
             return state, ()
         case _ if isinstance(event, AfterCommit | MissingCounted | LateLanded):
@@ -239,7 +245,7 @@ def _after_prepared(
     state: Prepared | Resuming | Pulling | GivenUp | Clearing | Done,
     event: Event,
     order: Reserve,
-    here: Here,
+    context: NodeContext,
     now: float,
 ) -> Next:
     """The store decides; nothing that the source says or that befalls it changes that."""
@@ -248,25 +254,25 @@ def _after_prepared(
             return replace(state, lost=True), ()
         case Prepared(lost, missing), Decided() as decided:
             if decided.decision is Decision.ABORTED:
-                return _clear(decided, order, here, opened=True, cleared=lost)
-            ended = carried_out(decided, here, False)
+                return _clear(decided, order, context, opened=True, cleared=lost)
+            ended = carried_out(decided, context, False)
             if lost:
-                return Done(ended), (CloseAttempt(order.attempt), Tell(ended))
-            return _resuming(ended, decided.epoch, missing, order, here, now)
+                return Done(ended), (CloseAttempt(order.attempt), SendToCoordinator(ended))
+            return _resuming(ended, decided.epoch, missing, order, context, now)
         case Resuming(pull=pulled), GuestResumed() if pulled is None or not pulled.awaits_late:
-            return _resumed(state, order, here, now - event.ago_s)
+            return _resumed(state, order, context, now - event.ago_s)
         case GivenUp(told), VmDestroyed() | VmLost():
             return GivenUp(told, cleared=True), ()
         case GivenUp(told), LeaderHeard():
-            return state, (Tell(replace(told, term=here.term)),)
+            return state, (SendToCoordinator(replace(told, term=context.term)),)
         case GivenUp(_, cleared), Decided(decision=Decision.ABORTED) as decided:
-            ended = carried_out(decided, here, False)
-            return (Done(ended), (Tell(ended),)) if cleared else (Clearing(ended), ())
+            ended = carried_out(decided, context, False)
+            return (Done(ended), (SendToCoordinator(ended),)) if cleared else (Clearing(ended), ())
         case Clearing(ended), VmDestroyed():
-            ended = replace(ended, term=here.term)
-            return Done(ended), (Tell(ended),)
+            ended = replace(ended, term=context.term)
+            return Done(ended), (SendToCoordinator(ended),)
         case Done(ended), Decided(decision=decision) if decision is ended.decision:
-            return state, (Tell(replace(ended, term=here.term)),)
+            return state, (SendToCoordinator(replace(ended, term=context.term)),)
         case ((Resuming(ended) | Pulling(ended)), Decided(decision=decision)) if (
             decision is ended.decision
         ):
@@ -280,30 +286,32 @@ def _after_prepared(
         case ((Prepared() | Resuming() | Pulling()), _) if isinstance(event, OfTheEdge):
             raise IllegalEvent(state, event)
         case ((Resuming(ended) | Pulling(ended)), VmLost()):
-            ended = replace(ended, term=here.term)
-            return Done(ended), (CloseAttempt(order.attempt), Tell(ended))
+            ended = replace(ended, term=context.term)
+            return Done(ended), (CloseAttempt(order.attempt), SendToCoordinator(ended))
         case ((Resuming(pull=Pull()) | Pulling()), _):
-            return pull(state, event, order, here, now)
+            return pull(state, event, order, context, now)
     return state, ()
 
 
 # ---- What the steps do
 
 
-def _reserved(order: Reserve, here: Here) -> Tell:
-    return Tell(
-        Reserved(here.cluster, here.term, here.incarnation, order.attempt, order.vm, order.epoch)
+def _reserved(order: Reserve, context: NodeContext) -> SendToCoordinator:
+    return SendToCoordinator(
+        Reserved(
+            context.cluster, context.term, context.incarnation, order.attempt, order.vm, order.epoch
+        )
     )
 
 
-def _round_received(order: Reserve, number: int, pages: int) -> SayToPeer:
-    return SayToPeer(order.attempt, RoundReceived(order.attempt, number, pages))
+def _round_received(order: Reserve, number: int, pages: int) -> SendToPeer:
+    return SendToPeer(order.attempt, RoundReceived(order.attempt, number, pages))
 
 
 def _gathered(device: DeviceState, order: Reserve) -> Next:
     """Pages and state are all here: prove it, if the source did."""
     if order.verify is Verify.OFF or not device.digest:
-        return Received(), (SayToPeer(order.attempt, StateReceived(order.attempt, b"", 0.0)),)
+        return Received(), (SendToPeer(order.attempt, StateReceived(order.attempt, b"", 0.0)),)
     return Digesting(), (DigestMemory(order.attempt, order.verify),)
 
 
@@ -311,7 +319,7 @@ def _all_here(are_open: bool, order: Reserve) -> Next:
     """The last pages have landed beside S10; one word says both."""
     if not are_open:
         return Opening(), ()
-    return Prepared(), (SayToPeer(order.attempt, StorageOpened(order.attempt)),)
+    return Prepared(), (SendToPeer(order.attempt, StorageOpened(order.attempt)),)
 
 
 def _open(order: Reserve) -> Action:
@@ -320,12 +328,17 @@ def _open(order: Reserve) -> Action:
 
 
 def _resuming(
-    ended: Ended, epoch: Epoch, missing: Missing | None, order: Reserve, here: Here, now: float
+    ended: Ended,
+    epoch: Epoch,
+    missing: Missing | None,
+    order: Reserve,
+    context: NodeContext,
+    now: float,
 ) -> Next:
     """S12: the VM is this node's. Its guest goes on at once, or when it is known which pages it
     lacks.
     """
-    release = SetHolds(order.vm, epoch, released(here.holds, Hold.ATTEMPT))
+    release = SetHolds(order.vm, epoch, released(context.holds, Hold.ATTEMPT))
     if missing is None:
         return Resuming(ended, epoch, now), (release,)
     state = Resuming(ended, epoch, now, Pull(missing.pages, awaits_late=not missing.has_late))
@@ -333,44 +346,44 @@ def _resuming(
     return state, (release, pulls) if missing.has_late else (pulls,)
 
 
-def _resumed(state: Resuming, order: Reserve, here: Here, at_s: float) -> Next:
+def _resumed(state: Resuming, order: Reserve, context: NodeContext, at_s: float) -> Next:
     """S12 was over at `at_s`; the attempt goes on until the last page is here."""
     parts = (*state.ended.parts, Part("resume", max(0.0, at_s - state.since_s)))
-    ended = replace(state.ended, term=here.term, parts=parts)
+    ended = replace(state.ended, term=context.term, parts=parts)
     announce = Announce(order.vm, state.epoch)
     if state.pull is not None and not state.pull.is_done:
         return Pulling(ended, state.epoch, state.pull), (announce,)
-    return Done(ended), (announce, CloseAttempt(order.attempt), Tell(ended))
+    return Done(ended), (announce, CloseAttempt(order.attempt), SendToCoordinator(ended))
 
 
 def _give_up(
     state: BeforePrepared,
     reason: str,
     order: Reserve,
-    here: Here,
+    context: NodeContext,
     *,
     cleared: bool = False,
     tells_peer: bool = True,
 ) -> Next:
-    told = gave_up(order, here, step_of(state), reason)
+    told = gave_up(order, context, step_of(state), reason)
     actions: list[Action] = []
     if tells_peer:
-        actions.append(SayToPeer(order.attempt, Abandoned(order.attempt, reason)))
+        actions.append(SendToPeer(order.attempt, Abandoned(order.attempt, reason)))
     if opens_storage(state):
         actions.append(CloseStorage(order.vm, order.attempt))
     actions.append(CloseAttempt(order.attempt))
     if not cleared:
         actions.append(DestroyVm(order.vm))
-    return GivenUp(told, cleared), (*actions, Tell(told))
+    return GivenUp(told, cleared), (*actions, SendToCoordinator(told))
 
 
 def _clear(
-    decided: Decided, order: Reserve, here: Here, *, opened: bool, cleared: bool = False
+    decided: Decided, order: Reserve, context: NodeContext, *, opened: bool, cleared: bool = False
 ) -> Next:
     """The attempt was aborted: nothing of it stays here."""
-    ended = carried_out(decided, here, False)
+    ended = carried_out(decided, context, False)
     actions: tuple[Action, ...] = (CloseStorage(order.vm, order.attempt),) if opened else ()
     actions = (*actions, CloseAttempt(order.attempt))
     if cleared:
-        return Done(ended), (*actions, Tell(ended))
+        return Done(ended), (*actions, SendToCoordinator(ended))
     return Clearing(ended), (*actions, DestroyVm(order.vm))

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from protocol.messages import RoundRecord
-from protocol.migration_options import AS_USUAL, Travel
+from protocol.migration_options import AS_USUAL, MigrationOptions
 from protocol.names import PAGE_BYTES
 
 THROTTLE_MAX = 0.99
@@ -59,7 +59,7 @@ class Seen:
 
     rounds: Sequence[RoundRecord]
     pages: int
-    travel: Travel = AS_USUAL
+    travel: MigrationOptions = AS_USUAL
     pause_max_s: float = 0.05
     rounds_max: int = 10
     bound_rounds: int = 200

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import assert_never
 
-from agent.actions import Action, Note
+from agent.actions import Action, Log
 from agent.storage import reports
 from agent.storage.events import (
     AdmitDisk,
@@ -342,7 +342,7 @@ class Storage:
         if here.owning is not Owning.NOT:
             here.over, here.owning, here.failure = here.epoch, Owning.NOT, here.lost
             out.append(GiveDisk(here.disk, here.epoch, clear=False))
-        note = Note("error", f"Disk {here.disk} is lost for this life: {here.lost}")
+        note = Log("error", f"Disk {here.disk} is lost for this life: {here.lost}")
         return [note, *out, *self._report()]
 
     def _given_up(self, disk: DiskId, key: RegistrationKey) -> Outcome:

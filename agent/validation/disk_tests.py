@@ -75,7 +75,7 @@ def keys() -> Talk[tuple[int, ...]]:
     try:
         return Keys.read(data or b"").keys
     except BadResponse as error:
-        raise MediumError(error.sentence) from None
+        raise MediumError(error.message) from None
 
 
 def is_of_validation(key: int) -> bool:

@@ -5,7 +5,7 @@ as stale.
 import enum
 from dataclasses import dataclass
 
-from agent.actions import Action, CreateVm, DestroyVm, Note, SetHolds
+from agent.actions import Action, CreateVm, DestroyVm, Log, SetHolds
 from agent.events import (
     DiskFlows,
     DiskGone,
@@ -283,7 +283,7 @@ class Vms:
         if isinstance(event, DiskRefused):
             text = f"A request ({event.deed}) was refused: the guest stands for an attempt."
             told = reports.request_refused(event.vm, event.epoch, event.deed)
-            return [Note("error", text, event.vm), told]
+            return [Log("error", text, event.vm), told]
         if isinstance(event, DiskGone) and here and here.phase is Phase.HERE and not moves:
             return self._disk_gone(here, event.reason)
         if here is None or here.phase is not Phase.HERE or (Hold.FAULT in here.holds) == stuck:
@@ -292,14 +292,14 @@ class Vms:
         text = "The disk answers again: the guest goes on."
         if not isinstance(event, DiskFlows):
             text = f"The disk does not answer, and the guest waits: {event.reason}"
-        note = Note("warning" if stuck else "info", text, event.vm)
+        note = Log("warning" if stuck else "info", text, event.vm)
         return [note, SetHolds(event.vm, here.epoch, here.holds)]
 
     def _disk_gone(self, here: Vm, reason: str) -> Outcome:
         """It ends as a failure, so that its group starts it again or elsewhere."""
         reason = f"its disk is lost here: {reason}"
         self._then.setdefault(here.vm, Stopped(here.vm, here.epoch, reason))
-        return [Note("error", f"The guest is ended: {reason}", here.vm), *self._destroy(here)]
+        return [Log("error", f"The guest is ended: {reason}", here.vm), *self._destroy(here)]
 
     def lose(self, vm: VmName, epoch: Epoch, reason: str) -> Outcome:
         """Its memory is lost: it ends as a failure, so that its group starts it again or
@@ -312,7 +312,7 @@ class Vms:
             return []
         self.see(vm, epoch)
         self._then.setdefault(vm, Stopped(vm, epoch, reason))
-        return [Note("error", f"The guest is ended: {reason}", vm), *self._destroy(here)]
+        return [Log("error", f"The guest is ended: {reason}", vm), *self._destroy(here)]
 
     def observed(self, event: GuestObserved | ImagesKept) -> Outcome:
         if isinstance(event, ImagesKept):

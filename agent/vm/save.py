@@ -2,7 +2,7 @@
 fails before that leaves the guest as it was.
 """
 
-from agent.actions import Note, SetHolds
+from agent.actions import Log, SetHolds
 from agent.events import GuestPaused, GuestSettled
 from agent.storage.reports import not_saved
 from agent.vm.holds import held, released
@@ -53,6 +53,6 @@ def happened(vms: Vms, event: SaveEvent) -> Outcome:
     if isinstance(event, StateWritten):
         return vms.saved(here)
     here.saving, here.holds = None, released(here.holds, Hold.OPERATOR)
-    note = Note("error", f"It was not saved, and its guest goes on: {event.reason}", here.vm)
+    note = Log("error", f"It was not saved, and its guest goes on: {event.reason}", here.vm)
     goes_on = SetHolds(here.vm, here.epoch, here.holds)
     return [note, goes_on, not_saved(here.vm, here.epoch, event.reason)]

@@ -7,7 +7,7 @@ decision ends that.
 
 from dataclasses import dataclass, replace
 
-from agent.actions import LeaveMirror, MirrorStorage, Note, SwitchStorage
+from agent.actions import LeaveMirror, Log, MirrorStorage, SwitchStorage
 from agent.events import MirrorFailed, StorageCopied, StorageStands
 from agent.storage.reports import Said
 from protocol import messages
@@ -43,7 +43,7 @@ class Failed:
 
 
 State = Copying | Mirrored | Failed
-Done = MirrorStorage | LeaveMirror | SwitchStorage | Note | Said
+Done = MirrorStorage | LeaveMirror | SwitchStorage | Log | Said
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,7 +79,7 @@ def step(state: State | None, event: MoveEvent) -> tuple[State | None, tuple[Don
             return None, (SwitchStorage(order.vm, order.move, order.spec), _ended(event))
         case ((Copying() | Failed()), StorageDecided(switched=True)):
             text = f"Storage move {event.move} was switched, and this node gave no consent to it."
-            return state, (Note("error", text, event.vm),)
+            return state, (Log("error", text, event.vm),)
 
         # What the edge says of a move that is over says nothing.
         case None, StorageCopied() | StorageStands() | MirrorFailed():

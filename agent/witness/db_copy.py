@@ -6,7 +6,7 @@ no right and asks for none: a coordinator that has lost its store is told by who
 disk.
 """
 
-from agent.actions import Action, FetchCopy, Note, StoreCopy, Tell
+from agent.actions import Action, FetchCopy, Log, SendToCoordinator, StoreCopy
 from agent.events import CopyEvent, CopyFailed, CopyFetched, CopyStored
 from agent.witness.db_copy_record import CopyName, DatabaseCopy
 from agent.witness.voter import Carrier
@@ -67,8 +67,10 @@ class Shelf:
         self._storing, self._waiting = order, None
         return [order]
 
-    def _kept(self, named: KeepCopy | CopyName, reason: str) -> Tell:
-        return Tell(CopyKept(named.cluster, named.term, self._incarnation, named.revision, reason))
+    def _kept(self, named: KeepCopy | CopyName, reason: str) -> SendToCoordinator:
+        return SendToCoordinator(
+            CopyKept(named.cluster, named.term, self._incarnation, named.revision, reason)
+        )
 
     # ---- saying what is there
 
@@ -91,11 +93,13 @@ class Shelf:
             copy = None
         head = (asker.cluster, asker.term, self._incarnation)
         if copy is None:
-            return [Tell(CopyOffered(*head, Term(0), 0, 0, 0, b"", reason))]
+            return [SendToCoordinator(CopyOffered(*head, Term(0), 0, 0, 0, b"", reason))]
         pieces = cut(copy.content)
         name = copy.name
         return [
-            Tell(CopyOffered(*head, name.term, name.revision, part, len(pieces), piece))
+            SendToCoordinator(
+                CopyOffered(*head, name.term, name.revision, part, len(pieces), piece)
+            )
             for part, piece in enumerate(pieces)
         ]
 
@@ -110,7 +114,7 @@ class Shelf:
             case CopyStored(order) if order is self._storing:
                 return self._stored("", now)
             case CopyFailed(order, reason) if order is self._storing:
-                note = Note("warning", f"The copy of the database was not kept: {reason}.")
+                note = Log("warning", f"The copy of the database was not kept: {reason}.")
                 return [note, *self._stored(reason, now)]
             case CopyFailed(order, reason) if order is self._fetching:
                 self._fetching = None

@@ -168,7 +168,7 @@ def _read(kind: type[Got], data: bytes) -> Got:
         read: Got = kind.read(data)  # type: ignore[attr-defined]
         return read
     except BadResponse as error:
-        raise MediumError(error.sentence) from None
+        raise MediumError(error.message) from None
 
 
 def _opened(body: bytes) -> WitnessRecord:

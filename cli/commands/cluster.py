@@ -7,7 +7,7 @@ import typer
 from cli.commands import clusters
 from cli.errors import DONE, BadWords
 from cli.render import cluster as boards
-from cli.session import ApiUrl, Call, Data, Json, Lab, Session, desk_of, examples
+from cli.session import ApiUrl, Call, Data, Json, Lab, Session, examples, get_runner
 from cli.settings import settings
 
 cluster = typer.Typer(
@@ -43,7 +43,7 @@ def show(ctx: typer.Context, as_json: Json = False, lab: Lab = None, api: ApiUrl
         session.show(data, lambda: boards.cluster(status, rows))
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @cluster.command(
@@ -63,7 +63,7 @@ def get(
         session.show(rows, lambda: [f"{row['name']}={row['value']}" for row in rows])
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @cluster.command(
@@ -91,7 +91,7 @@ def set_properties(
         session.show(mine, lambda: [f"{row['name']}={row['value']}" for row in mine])
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 def add_to(app: typer.Typer) -> None:

@@ -8,7 +8,7 @@ from cli import clusters
 from cli.confirmation import confirm
 from cli.errors import DONE
 from cli.render import cluster as boards
-from cli.session import ApiUrl, Call, Data, Json, Lab, Session, desk_of, examples
+from cli.session import ApiUrl, Call, Data, Json, Lab, Session, examples, get_runner
 
 
 def list_all(
@@ -22,7 +22,7 @@ def list_all(
         session.show({"clusters": rows, "free": free}, lambda: boards.clusters(rows, free))
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 def create(
@@ -52,7 +52,7 @@ def create(
         session.show(row, lambda: [f"The cluster {row['name']} is formed of {members}."])
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 def remove(
@@ -70,7 +70,7 @@ def remove(
     Disks and volumes leave it first, with all that is on them.
     """
     call = Call(as_json, lab, api)
-    confirm(desk_of(ctx), call, yes, f"The cluster {name} would be gone for good.", name)
+    confirm(get_runner(ctx), call, yes, f"The cluster {name} would be gone for good.", name)
 
     async def command(session: Session) -> int:
         data = await clusters.remove(session.at(name))
@@ -78,7 +78,7 @@ def remove(
         session.show(data, lambda: [f"The cluster {data['cluster']} is gone; free are {free}."])
         return DONE
 
-    desk_of(ctx).run(call, command)
+    get_runner(ctx).run(call, command)
 
 
 def add_to(cluster: typer.Typer) -> None:

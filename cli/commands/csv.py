@@ -7,7 +7,7 @@ import typer
 from cli.errors import DONE, FAILED, BadWords, Declined, ShellError
 from cli.paths import path
 from cli.render import storage as boards
-from cli.session import ApiUrl, Call, Data, Json, Lab, NoWait, Session, desk_of, examples
+from cli.session import ApiUrl, Call, Data, Json, Lab, NoWait, Session, examples, get_runner
 from cli.waiting import until_row
 
 Volume = Annotated[str, typer.Argument(metavar="VOLUME", help="The volume, such as Volume1.")]
@@ -74,7 +74,7 @@ def enable(
         session.show(data, lambda: [text])
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @csv.command(epilog=examples("hvlab csv show", "hvlab csv show Volume1 --json"))
@@ -99,7 +99,7 @@ def show(
         session.show(rows, lambda: [boards.volumes(rows)] if rows else [none])
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @csv.command(
@@ -124,7 +124,7 @@ def add(
         session.show(row, lambda: [f"{disk} is {row['name']}: {row['path']} on every node."])
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @csv.command(epilog=examples("hvlab csv remove Volume1"))
@@ -139,7 +139,7 @@ def remove(
         session.show(data, lambda: [f"{name} is in Available Storage again."])
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @csv.command(epilog=examples("hvlab csv move Volume1 --to node2", "hvlab csv move Volume1"))
@@ -160,7 +160,7 @@ def move(
         session.show(row, lambda: [f"{name} is owned by {row['owner'] or 'no node'}."])
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 def turn(ctx: typer.Context, call: Call, name: str, what: str, on: bool) -> None:
@@ -171,7 +171,7 @@ def turn(ctx: typer.Context, call: Call, name: str, what: str, on: bool) -> None
         session.show(row, lambda: boards.volume(row))
         return DONE
 
-    desk_of(ctx).run(call, command)
+    get_runner(ctx).run(call, command)
 
 
 @csv.command(epilog=examples("hvlab csv redirect Volume1 on", "hvlab csv redirect Volume1 off"))
@@ -218,7 +218,7 @@ def rename(
         session.show(row, lambda: [f"{name} is {row['path']} now."])
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @csv.command(epilog=examples("hvlab csv check Volume1", "hvlab csv check Volume1 --json"))
@@ -232,7 +232,7 @@ def check(
         session.show(data, lambda: boards.checked(data))
         return DONE if data["sound"] else FAILED
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 def add_to(app: typer.Typer) -> None:

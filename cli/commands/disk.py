@@ -8,7 +8,7 @@ from cli.confirmation import DISK_OATH, WRITERS, swear
 from cli.errors import DONE
 from cli.paths import path
 from cli.render import storage as boards
-from cli.session import ApiUrl, Call, Data, Json, Lab, NoWait, Session, desk_of, examples
+from cli.session import ApiUrl, Call, Data, Json, Lab, NoWait, Session, examples, get_runner
 from cli.waiting import until_row
 
 Name = Annotated[str, typer.Argument(metavar="DISK", help="Its name in the cluster, or its id.")]
@@ -48,7 +48,7 @@ def list_all(
         session.show(rows, lambda: [boards.disks(rows)] if rows else ["There are no disks."])
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @disk.command(epilog=examples('hvlab disk show "Cluster Disk 1"'))
@@ -62,7 +62,7 @@ def show(
         session.show(row, lambda: boards.disk(row))
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @disk.command(epilog=examples("hvlab disk add", "hvlab disk add 600140500000000000000001"))
@@ -90,7 +90,7 @@ def add(
         session.show(rows, lambda: [boards.disks(rows)] if rows else [none])
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @disk.command(epilog=examples('hvlab disk remove "Cluster Disk 2"'))
@@ -105,7 +105,7 @@ def remove(
         session.show(data, lambda: [f"{name} leaves the cluster."])
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @disk.command(
@@ -134,7 +134,7 @@ def owner(
         session.show(row, lambda: [f"{name}: {row['state']}, owned by {who}."])
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @disk.command(
@@ -163,14 +163,14 @@ def force(
     If one of those nodes still writes, data are destroyed: the oath is that they are off.
     """
     call = Call(as_json, lab, api)
-    swear(desk_of(ctx), call, oath, DISK_OATH, WRITERS)
+    swear(get_runner(ctx), call, oath, DISK_OATH, WRITERS)
 
     async def command(session: Session) -> int:
         row = await session.api.post(path("disks", name, "force"), {"oath": True})
         session.show(row, lambda: boards.disk(row))
         return DONE
 
-    desk_of(ctx).run(call, command)
+    get_runner(ctx).run(call, command)
 
 
 def add_to(app: typer.Typer) -> None:

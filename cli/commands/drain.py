@@ -8,7 +8,7 @@ from cli.errors import DONE, FAILED, Declined, Inconclusive
 from cli.paths import path
 from cli.render import forecasts
 from cli.render.progress import Bars
-from cli.session import ApiUrl, Call, Data, Json, Lab, Session, desk_of, examples
+from cli.session import ApiUrl, Call, Data, Json, Lab, Session, examples, get_runner
 from cli.waiting import patiently
 
 Node = Annotated[str, typer.Argument(metavar="NODE", help="The node.")]
@@ -100,7 +100,7 @@ def drain(
         session.show(data, lambda: forecasts.drain(data))
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 def resume(
@@ -113,7 +113,7 @@ def resume(
         session.show({"node": node, "resumed": True}, lambda: [f"{node} accepts VMs again."])
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 def add_to(app: typer.Typer) -> None:

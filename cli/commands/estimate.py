@@ -8,7 +8,7 @@ from cli.commands import migrate as words
 from cli.errors import DONE
 from cli.paths import path
 from cli.render import forecasts
-from cli.session import ApiUrl, Call, Json, Lab, Session, desk_of, examples
+from cli.session import ApiUrl, Call, Json, Lab, Session, examples, get_runner
 
 
 def estimate(
@@ -54,7 +54,7 @@ def estimate(
         session.show(data, lambda: forecasts.estimate(data))
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 def add_to(app: typer.Typer) -> None:

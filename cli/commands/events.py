@@ -9,7 +9,7 @@ import typer
 
 from cli.errors import DONE, BadWords
 from cli.render import tables
-from cli.session import ApiUrl, Call, Data, Json, Lab, Session, desk_of, examples
+from cli.session import ApiUrl, Call, Data, Json, Lab, Session, examples, get_runner
 from cli.times import clock, moment
 
 PAGE_EVENTS = 500
@@ -124,7 +124,7 @@ def events(
         )
         return await read(session, after, follow, only)
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 def add_to(app: typer.Typer) -> None:

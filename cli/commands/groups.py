@@ -7,7 +7,7 @@ import typer
 from cli.errors import DONE
 from cli.paths import path
 from cli.render import cluster
-from cli.session import ApiUrl, Call, Data, Json, Lab, NoWait, Session, desk_of, examples
+from cli.session import ApiUrl, Call, Data, Json, Lab, NoWait, Session, examples, get_runner
 from cli.settings import settings
 from cli.waiting import until_group
 
@@ -28,7 +28,7 @@ def list_all(
         session.show(rows, lambda: [cluster.groups(rows)] if rows else ["There are no groups."])
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @group.command(epilog=examples("hvlab group show sql01", "hvlab group show sql01 --json"))
@@ -42,7 +42,7 @@ def show(
         session.show(row, lambda: cluster.group(row))
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @group.command(
@@ -70,7 +70,7 @@ def set_group(
         session.show(row, lambda: cluster.group(row))
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @group.command(
@@ -101,7 +101,7 @@ def move(
             )
         return tell(session, row, "was moved")
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 def tell(session: Session, row: Data, done: str) -> int:
@@ -126,7 +126,7 @@ def start(
             session, row if no_wait else await until_group(session, name, "Online"), "was started"
         )
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @group.command(epilog=examples("hvlab group stop sql01"))
@@ -146,7 +146,7 @@ def stop(
             session, row if no_wait else await until_group(session, name, "Offline"), "was stopped"
         )
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @group.command(
@@ -173,7 +173,7 @@ def fail(
         session.show(row, lambda: [f"{chosen} fails now; hvlab events tells what follows."])
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 def add_to(app: typer.Typer) -> None:

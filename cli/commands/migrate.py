@@ -9,7 +9,7 @@ from cli.errors import DONE, FAILED, BadWords, Declined, as_data
 from cli.paths import path
 from cli.render import tables
 from cli.render.progress import Bars, ended
-from cli.session import ApiUrl, Call, Data, Json, Lab, Session, desk_of, examples
+from cli.session import ApiUrl, Call, Data, Json, Lab, Session, examples, get_runner
 from cli.waiting import follow
 from protocol.migration_options import STREAMS_MAX, ZSTD_LEVELS, Compress, Marking
 from protocol.names import Priority, Verify
@@ -154,7 +154,7 @@ def migrate(
     async def command(session: Session) -> int:
         return await move(session, name, body)
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 def add_to(app: typer.Typer) -> None:

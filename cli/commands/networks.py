@@ -7,7 +7,7 @@ import typer
 from cli.errors import DONE, BadWords
 from cli.paths import path
 from cli.render import cluster
-from cli.session import ApiUrl, Call, Json, Lab, Session, desk_of, examples
+from cli.session import ApiUrl, Call, Json, Lab, Session, examples, get_runner
 from protocol.units import parse_rate
 
 Name = Annotated[str, typer.Argument(metavar="NETWORK", help="The network.")]
@@ -27,7 +27,7 @@ def list_all(
         session.show(rows, lambda: [cluster.networks(rows)] if rows else ["There are no networks."])
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @network.command(epilog=examples("hvlab network show migration"))
@@ -41,7 +41,7 @@ def show(
         session.show(row, lambda: cluster.network(row))
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 def change(
@@ -105,7 +105,7 @@ def set_network(
         session.show(row, lambda: cluster.network(row))
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @network.command(
@@ -144,7 +144,7 @@ def order(
         session.show(data, lambda: cluster.migration_networks(data))
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 def add_to(app: typer.Typer) -> None:

@@ -10,7 +10,7 @@ from cli.confirmation import confirm
 from cli.errors import DONE, BadWords, Declined
 from cli.paths import path
 from cli.render import cluster, quorum
-from cli.session import ApiUrl, Call, Data, Json, Lab, NoWait, Session, desk_of, examples
+from cli.session import ApiUrl, Call, Data, Json, Lab, NoWait, Session, examples, get_runner
 from cli.waiting import until_node
 from protocol.units import parse_rate
 
@@ -33,7 +33,7 @@ def list_all(
         session.show(rows, lambda: [cluster.nodes(rows)] if rows else ["There are no nodes."])
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @node.command(epilog=examples("hvlab node show node1"))
@@ -47,7 +47,7 @@ def show(
         session.show(row, lambda: cluster.node(row))
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @node.command(epilog=examples("hvlab node join node5"))
@@ -72,7 +72,7 @@ def join(
         session.show(row, lambda: [f"{name} has joined: {row['state']}."])
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @node.command(epilog=examples("hvlab node pause node1", "hvlab node pause node1 --drain"))
@@ -95,7 +95,7 @@ def pause(
         session.show({"node": name, "paused": True}, lambda: [f"{name} accepts no more VMs."])
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 node.command(epilog=examples("hvlab node resume node1"))(resume)
@@ -134,7 +134,7 @@ def stop(
     async def command(session: Session) -> int:
         return await switched(session, name, "stop", () if no_wait else ("Down",))
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @node.command(epilog=examples("hvlab node start node1"))
@@ -151,7 +151,7 @@ def start(
     async def command(session: Session) -> int:
         return await switched(session, name, "start", () if no_wait else ("Up", "Paused"))
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @node.command(epilog=examples("hvlab node weight node3 0", "hvlab node weight node3 1"))
@@ -170,7 +170,7 @@ def weight(
         session.show(data, lambda: quorum.quorum(data))
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @node.command(epilog=examples("hvlab node rate node3 118MB/s", "hvlab node rate node3 0"))
@@ -193,7 +193,7 @@ def rate(
         session.show(row, lambda: cluster.node(row))
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @node.command(epilog=examples("hvlab node evict node3", "hvlab node evict node3 --yes --json"))
@@ -210,14 +210,14 @@ def evict(
     """Remove a node and its vote from the cluster for good."""
     call = Call(as_json, lab, api)
     where = path("nodes", name)
-    confirm(desk_of(ctx), call, yes, f"{name} would leave the cluster for good.", name)
+    confirm(get_runner(ctx), call, yes, f"{name} would leave the cluster for good.", name)
 
     async def command(session: Session) -> int:
         await session.api.delete(where)
         session.show({"node": name, "evicted": True}, lambda: [f"{name} was evicted."])
         return DONE
 
-    desk_of(ctx).run(call, command)
+    get_runner(ctx).run(call, command)
 
 
 def add_to(app: typer.Typer) -> None:

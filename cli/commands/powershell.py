@@ -5,7 +5,7 @@ from typing import Annotated
 import typer
 
 from cli.errors import BadWords
-from cli.session import ApiUrl, Call, Json, Lab, Session, desk_of, examples
+from cli.session import ApiUrl, Call, Json, Lab, Session, examples, get_runner
 
 
 def shell(
@@ -44,7 +44,7 @@ def shell(
 
         return await run_script(session, text_of(session, command, file), words or ())
 
-    desk_of(ctx).run(Call(as_json, lab, api), run)
+    get_runner(ctx).run(Call(as_json, lab, api), run)
 
 
 def text_of(session: Session, command: str | None, file: str | None) -> str:

@@ -7,7 +7,7 @@ import typer
 from cli.confirmation import OATH, swear
 from cli.errors import DONE, BadWords
 from cli.render import quorum
-from cli.session import ApiUrl, Call, Data, Json, Lab, Session, desk_of, examples
+from cli.session import ApiUrl, Call, Data, Json, Lab, Session, examples, get_runner
 from protocol.names import QuorumMode
 
 group = typer.Typer(no_args_is_help=True, help="Show, change and force quorum.")
@@ -48,7 +48,7 @@ def show(ctx: typer.Context, as_json: Json = False, lab: Lab = None, api: ApiUrl
     async def command(session: Session) -> int:
         return tell(session, await session.api.get("/quorum"))
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @group.command(
@@ -85,7 +85,7 @@ def set_mode(
     async def command(session: Session) -> int:
         return tell(session, await session.api.put("/quorum", body))
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @group.command(
@@ -114,13 +114,13 @@ def force(
     If another node of the cluster runs as well, VMs run twice: the oath is that none does.
     """
     call = Call(as_json, lab, api)
-    swear(desk_of(ctx), call, oath)
+    swear(get_runner(ctx), call, oath)
 
     async def command(session: Session) -> int:
         body = {"nodes": nodes, "oath": True}
         return tell(session, await session.api.post("/quorum/force", body))
 
-    desk_of(ctx).run(call, command)
+    get_runner(ctx).run(call, command)
 
 
 def add_to(app: typer.Typer) -> None:

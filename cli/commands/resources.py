@@ -7,7 +7,7 @@ import typer
 from cli.errors import DONE
 from cli.paths import path
 from cli.render import cluster
-from cli.session import ApiUrl, Call, Json, Lab, Session, desk_of, examples
+from cli.session import ApiUrl, Call, Json, Lab, Session, examples, get_runner
 from cli.settings import settings
 
 Name = Annotated[str, typer.Argument(metavar="RESOURCE", help="The resource, in quotation marks.")]
@@ -28,7 +28,7 @@ def list_all(
         session.show(rows, lambda: people)
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @resource.command(epilog=examples('hvlab resource show "Virtual Machine sql01"'))
@@ -42,7 +42,7 @@ def show(
         session.show(row, lambda: cluster.resource(row))
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @resource.command(
@@ -70,7 +70,7 @@ def set_resource(
         session.show(row, lambda: cluster.resource(row))
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @resource.command(epilog=examples('hvlab resource fail "Virtual Machine sql01"'))
@@ -84,7 +84,7 @@ def fail(
         session.show(row, lambda: [f"{name} fails now; hvlab events tells what follows."])
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 def add_to(app: typer.Typer) -> None:

@@ -6,7 +6,7 @@ from cli.commands.drain import Node
 from cli.errors import DONE
 from cli.paths import path
 from cli.sconfig import Menu, menu
-from cli.session import ApiUrl, Call, Json, Lab, Session, desk_of, examples
+from cli.session import ApiUrl, Call, Json, Lab, Session, examples, get_runner
 
 
 def sconfig(
@@ -24,7 +24,7 @@ def sconfig(
         session.show(row, lambda: [menu(row)])
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 def add_to(app: typer.Typer) -> None:

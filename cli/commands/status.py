@@ -4,7 +4,7 @@ import typer
 
 from cli.errors import DONE
 from cli.render import tables
-from cli.session import ApiUrl, Call, Json, Lab, Session, desk_of, examples
+from cli.session import ApiUrl, Call, Json, Lab, Session, examples, get_runner
 
 
 async def show_status(session: Session) -> int:
@@ -15,7 +15,7 @@ async def show_status(session: Session) -> int:
 
 def status(ctx: typer.Context, as_json: Json = False, lab: Lab = None, api: ApiUrl = None) -> None:
     """Show the cluster: quorum, nodes, networks, groups."""
-    desk_of(ctx).run(Call(as_json, lab, api), show_status)
+    get_runner(ctx).run(Call(as_json, lab, api), show_status)
 
 
 def add_to(app: typer.Typer) -> None:

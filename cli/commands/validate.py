@@ -6,7 +6,7 @@ import typer
 
 from cli.errors import DONE, FAILED, BadWords
 from cli.render import validations
-from cli.session import ApiUrl, Call, Data, Json, Lab, Session, desk_of, examples
+from cli.session import ApiUrl, Call, Data, Json, Lab, Session, examples, get_runner
 
 
 async def save(session: Session, number: int, file: str) -> None:
@@ -70,7 +70,7 @@ def validate(
         session.show(row, lambda: validations.board(row))
         return FAILED if row["result"] in ("ClusterNotApproved", None) else DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 def add_to(app: typer.Typer) -> None:

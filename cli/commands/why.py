@@ -7,7 +7,7 @@ import typer
 from cli.errors import DONE
 from cli.paths import path
 from cli.render.why import reasons
-from cli.session import ApiUrl, Call, Json, Lab, Session, desk_of, examples
+from cli.session import ApiUrl, Call, Json, Lab, Session, examples, get_runner
 
 
 def why(
@@ -32,7 +32,7 @@ def why(
         session.show(data, lambda: reasons(data))
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 def add_to(app: typer.Typer) -> None:

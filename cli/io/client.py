@@ -40,7 +40,7 @@ class Client:
 
     def __init__(self, url: str, *, patience_s: float = PATIENCE_S) -> None:
         self._urls = deque(one.strip().rstrip("/").removesuffix(PREFIX) for one in url.split(","))
-        self.patience_s = patience_s
+        self.timeout_s = patience_s
         self._is_led = len(self._urls) == 1
         """Whether the first URL is the leader's, as far as anybody knows."""
 
@@ -107,9 +107,9 @@ class Client:
     def _worth_asking_for_s(self, error: ShellError) -> float:
         """Only what certainly had no effect, and may have one soon, is asked again."""
         if error.code == SETTLING:
-            return SETTLED_AFTER * self.patience_s
+            return SETTLED_AFTER * self.timeout_s
         is_away = isinstance(error, NoApi) or getattr(error, "status", None) in NOT_HERE
-        return self.patience_s if is_away else 0.0
+        return self.timeout_s if is_away else 0.0
 
     async def _look_for_leader(self) -> None:
         """It comes first from now on, if there is one."""
@@ -148,7 +148,7 @@ class Client:
                         last = int(heard.id)
                     yield heard
             except NoApi:
-                if loop.time() >= heard_at + self.patience_s:
+                if loop.time() >= heard_at + self.timeout_s:
                     raise
                 self._urls.rotate(-1)
             await asyncio.sleep(AGAIN_AFTER_S)

@@ -46,7 +46,7 @@ def typed_line(question: str) -> str | None:
     return sys.stdin.readline().strip()
 
 
-class LiveDesk:
+class LiveRunner:
     """The desk of a real program."""
 
     def __init__(
@@ -63,7 +63,7 @@ class LiveDesk:
         self.type_line = type_line
         self.out = out or rich.console.Console()
         self.aloud = aloud or rich.console.Console(stderr=True)
-        self.patience_s, self.look_every_s = patience_s, look_every_s
+        self.timeout_s, self.look_every_s = patience_s, look_every_s
         self._cluster = ""
 
     def api_for(self, call: Call) -> str:
@@ -87,7 +87,7 @@ class LiveDesk:
         url = self.api_for(call)
 
         async def live() -> int:
-            client = Client(url, patience_s=self.patience_s)
+            client = Client(url, patience_s=self.timeout_s)
             session = self.session(client, call)
             return await command(session.at(self._cluster) if self._cluster else session)
 
@@ -106,7 +106,7 @@ def run(work: Coroutine[Any, Any, T]) -> T:
 def invoke(
     program: Program,
     words: Sequence[str],
-    desk: LiveDesk,
+    runner: LiveRunner,
     known: tuple[type[Exception], ...] = (ShellError,),
 ) -> int:
     """Carry out one call of the program and return its exit code; nothing ends in a traceback.
@@ -115,21 +115,21 @@ def invoke(
     """
     try:
         command = typer.main.get_group(program(words[0] if words else ""))
-        code = command(args=list(words), prog_name="hvlab", standalone_mode=False, obj=desk)
+        code = command(args=list(words), prog_name="hvlab", standalone_mode=False, obj=runner)
         # Typer's own code for Ctrl-C is none of those that scripts are promised.
         if code == INTERRUPTED:
-            return _say(desk, words, Interrupted(STOPPED), FAILED)
+            return _say(runner, words, Interrupted(STOPPED), FAILED)
         return int(code or 0)
     except known as exc:
-        return _say(desk, words, exc, getattr(exc, "exit_code", FAILED))
+        return _say(runner, words, exc, getattr(exc, "exit_code", FAILED))
     except typer.exceptions.TyperException as exc:
-        return _say(desk, words, BadCall(exc), OFF)
+        return _say(runner, words, BadCall(exc), OFF)
     except Exception as exc:
         if os.environ.get("HVLAB_DEBUG"):
             traceback.print_exc()
-        sentence = f"hvlab has a fault of its own ({type(exc).__name__}: {exc})"
+        message = f"hvlab has a fault of its own ({type(exc).__name__}: {exc})"
         hint = "set HVLAB_DEBUG=1 to see where"
-        return _say(desk, words, ShellError(f"{' '.join(sentence.split())}: {hint}"), FAILED)
+        return _say(runner, words, ShellError(f"{' '.join(message.split())}: {hint}"), FAILED)
 
 
 class BadCall(ShellError):
@@ -144,19 +144,19 @@ class BadCall(ShellError):
         where = context.command_path if context is not None else "hvlab"
         for words, instead in (("Value error, ", ""), (". Did you mean", ", did you mean")):
             said = said.replace(words, instead)
-        sentence = " ".join(said.split()).rstrip(".?")
-        super().__init__(f"{sentence or 'a command is missing'}: see {where} --help")
+        message = " ".join(said.split()).rstrip(".?")
+        super().__init__(f"{message or 'a command is missing'}: see {where} --help")
 
 
-def _say(desk: LiveDesk, words: Sequence[str], error: Exception, code: int) -> int:
+def _say(runner: LiveRunner, words: Sequence[str], error: Exception, code: int) -> int:
     if "--json" in words:
-        desk.out.file.write(json.dumps(as_data(error)) + "\n")
-        desk.out.file.flush()
+        runner.out.file.write(json.dumps(as_data(error)) + "\n")
+        runner.out.file.flush()
     else:
-        desk.aloud.print(f"hvlab: {error}", markup=False, highlight=False, soft_wrap=True)
+        runner.aloud.print(f"hvlab: {error}", markup=False, highlight=False, soft_wrap=True)
     return code
 
 
-def main(program: Program, desk: LiveDesk, known: tuple[type[Exception], ...]) -> None:
+def main(program: Program, desk: LiveRunner, known: tuple[type[Exception], ...]) -> None:
     """The end of a console script."""
     sys.exit(invoke(program, sys.argv[1:], desk, known))

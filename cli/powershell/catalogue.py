@@ -27,8 +27,8 @@ MODULE = "FailoverClusters"
 LANGUAGE = """
 Known of the language: variables, texts with $names and $( ), @( ), @{ }, blocks, members, elements,
 methods, operators, pipelines, > and 2>, if, switch, foreach, while, for, do, try, function, return,
-break, continue, throw, exit: docs/reference/powershell.md. Get-Command lists the cmdlets, Get-Help NAME
-explains one.
+break, continue, throw, exit: docs/reference/powershell.md. Get-Command lists the cmdlets,
+Get-Help NAME explains one.
 """
 
 

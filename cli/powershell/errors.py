@@ -21,8 +21,8 @@ class ScriptError(BadWords):
 
     code = "bad-script"
 
-    def __init__(self, sentence: str, place: Place) -> None:
-        super().__init__(f"{place}: {sentence}")
+    def __init__(self, message: str, place: Place) -> None:
+        super().__init__(f"{place}: {message}")
         self.place = place
 
 

@@ -67,7 +67,7 @@ class Failure(Exception):
 
     def __init__(
         self,
-        sentence: str,
+        message: str,
         *,
         place: Place | None = None,
         command: str = "",
@@ -75,7 +75,7 @@ class Failure(Exception):
         cause: Exception | None = None,
         thrown: Any = None,
     ) -> None:
-        super().__init__(sentence)
+        super().__init__(message)
         self.place, self.command, self.fatal = place, command, fatal
         self.cause, self.thrown = cause, thrown
 

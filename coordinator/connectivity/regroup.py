@@ -122,9 +122,9 @@ class Regroup:
         self._enter(Phase.QUIET, now)
         return self.cut
 
-    def is_proven(self, life: Incarnation) -> bool:
+    def is_proven(self, incarnation: Incarnation) -> bool:
         """It has shown that its links are whole, or has no way to."""
-        return life in self.proven or not self.lives or self.phase is Phase.STUCK
+        return incarnation in self.proven or not self.lives or self.phase is Phase.STUCK
 
     def _all_reported(self, pattern: Pattern) -> bool:
         """Everybody who is heard has said the same as before, so no news is on its way."""

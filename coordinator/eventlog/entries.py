@@ -19,7 +19,7 @@ from protocol.units import exact_size
 
 
 @dataclass(frozen=True, slots=True)
-class Note:
+class LogEntry:
     """One line of the log, without the time and the term, which it gets when it is written."""
 
     id: int
@@ -50,184 +50,188 @@ class Note:
         }
 
 
-def cluster_formed(name: str, nodes: tuple[NodeName, ...], validated: str) -> Note:
+def cluster_formed(name: str, nodes: tuple[NodeName, ...], validated: str) -> LogEntry:
     text = f"The cluster {name} was formed of {', '.join(nodes)}. {validated}"
-    return Note(1061, "info", text)
+    return LogEntry(1061, "info", text)
 
 
-def cluster_removed(name: str, nodes: tuple[NodeName, ...]) -> Note:
+def cluster_removed(name: str, nodes: tuple[NodeName, ...]) -> LogEntry:
     text = f"The cluster {name} was removed; {', '.join(nodes)} belong to none."
-    return Note(9005, "warning", text)
+    return LogEntry(9005, "warning", text)
 
 
-def leader_began(leader: str, term: Term) -> Note:
-    return Note(9001, "info", f"Coordinator {leader} leads under term {term}.")
+def leader_began(leader: str, term: Term) -> LogEntry:
+    return LogEntry(9001, "info", f"Coordinator {leader} leads under term {term}.")
 
 
-def node_configured(node: NodeName, validated: str) -> Note:
+def node_configured(node: NodeName, validated: str) -> LogEntry:
     text = f"Node {node} was added to the cluster and has a vote. {validated}"
-    return Note(9002, "info", text, node)
+    return LogEntry(9002, "info", text, node)
 
 
-def nodes_validated(nodes: tuple[NodeName, ...], report: str, result: str) -> Note:
+def nodes_validated(nodes: tuple[NodeName, ...], report: str, result: str) -> LogEntry:
     text = f"{', '.join(nodes)} were validated with the result {result}: {report}."
-    return Note(9003, "info", text)
+    return LogEntry(9003, "info", text)
 
 
-def clustering_installed(node: NodeName, is_there: bool) -> Note:
+def clustering_installed(node: NodeName, is_there: bool) -> LogEntry:
     done = "installed on" if is_there else "removed from"
-    return Note(9004, "info", f"The Failover Clustering feature was {done} node {node}.", node)
+    return LogEntry(9004, "info", f"The Failover Clustering feature was {done} node {node}.", node)
 
 
-def node_joined(node: NodeName, incarnation: Incarnation, view: ViewNumber) -> Note:
+def node_joined(node: NodeName, incarnation: Incarnation, view: ViewNumber) -> LogEntry:
     text = f"Node {node} joined the active membership in view {view}."
-    return Note(1062, "info", text, node, incarnation=incarnation)
+    return LogEntry(1062, "info", text, node, incarnation=incarnation)
 
 
 def node_removed(
     node: NodeName, incarnation: Incarnation, view: ViewNumber, reason: str, heard_at: float | None
-) -> Note:
+) -> LogEntry:
     text = f"Node {node} was removed from the active membership in view {view}: {reason}."
-    return Note(1135, "critical", text, node, incarnation=incarnation, since=heard_at)
+    return LogEntry(1135, "critical", text, node, incarnation=incarnation, since=heard_at)
 
 
-def quorum_lost(present: int, needed: int, total: int) -> Note:
+def quorum_lost(present: int, needed: int, total: int) -> LogEntry:
     text = (
         f"Quorum was lost for a while: {present} of {total} votes were heard and {needed} are"
         " needed. Decisions waited; guests ran on where they had a lease."
     )
-    return Note(1177, "critical", text)
+    return LogEntry(1177, "critical", text)
 
 
-def quorum_changed(mode: str, witness: str | None) -> Note:
+def quorum_changed(mode: str, witness: str | None) -> LogEntry:
     told = "without a witness" if witness is None else f"with the witness {witness}"
-    return Note(9010, "info", f"The quorum mode is now {mode}, {told}.")
+    return LogEntry(9010, "info", f"The quorum mode is now {mode}, {told}.")
 
 
-def witness_wanting(nodes: int) -> Note:
+def witness_wanting(nodes: int) -> LogEntry:
     text = (
         f"The cluster has an even number of nodes ({nodes}) and no witness: half of them cannot"
         " run without the other half. Configure a disk or file share witness."
     )
-    return Note(9011, "warning", text)
+    return LogEntry(9011, "warning", text)
 
 
-def witness_misplaced(witness: str, reason: str) -> Note:
-    return Note(1559, "error", f"The witness {witness} was refused: {reason}")
+def witness_misplaced(witness: str, reason: str) -> LogEntry:
+    return LogEntry(1559, "error", f"The witness {witness} was refused: {reason}")
 
 
-def witness_taken(witness: str, node: NodeName) -> Note:
-    return Note(
+def witness_taken(witness: str, node: NodeName) -> LogEntry:
+    return LogEntry(
         9012, "info", f"Node {node} holds the witness {witness} and carries its vote.", node
     )
 
 
-def witness_failed(witness: str, reason: str) -> Note:
+def witness_failed(witness: str, reason: str) -> LogEntry:
     text = f"The witness {witness} has no holder: {reason}. Its vote does not count meanwhile."
-    return Note(1558, "warning", text)
+    return LogEntry(1558, "warning", text)
 
 
-def witness_unreachable(witness: str, node: NodeName, is_share: bool) -> Note:
+def witness_unreachable(witness: str, node: NodeName, is_share: bool) -> LogEntry:
     text = f"Node {node} cannot reach the witness {witness}."
-    return Note(1562 if is_share else 1557, "warning", text, node)
+    return LogEntry(1562 if is_share else 1557, "warning", text, node)
 
 
-def node_weighed(node: NodeName, weight: int) -> Note:
-    return Note(9013, "info", f"The NodeWeight of node {node} was set to {weight}.", node)
+def node_weighed(node: NodeName, weight: int) -> LogEntry:
+    return LogEntry(9013, "info", f"The NodeWeight of node {node} was set to {weight}.", node)
 
 
-def votes_dealt(config: VoteConfig) -> Note:
+def votes_dealt(config: VoteConfig) -> LogEntry:
     voters = ", ".join(node for node, votes in config.votes if votes) or "no node"
     witness = " and the witness" if config.witness_votes else ""
-    return Note(9014, "info", f"Votes follow who is up: {voters}{witness} vote from now on.")
+    return LogEntry(9014, "info", f"Votes follow who is up: {voters}{witness} vote from now on.")
 
 
-def store_is_stale(missing: tuple[NodeName, ...]) -> Note:
+def store_is_stale(missing: tuple[NodeName, ...]) -> LogEntry:
     text = (
         "The store is older than what nodes or the witness remember, so nothing was decided before"
         f" every node was heard; still missing: {', '.join(missing) or 'none'}."
     )
-    return Note(1561, "critical", text)
+    return LogEntry(1561, "critical", text)
 
 
-def copy_not_kept(node: NodeName, reason: str) -> Note:
+def copy_not_kept(node: NodeName, reason: str) -> LogEntry:
     text = f"Node {node} could not write the cluster database to the disk witness: {reason}."
-    return Note(1557, "warning", text, node)
+    return LogEntry(1557, "warning", text, node)
 
 
-def database_waits(missing: tuple[NodeName, ...]) -> Note:
+def database_waits(missing: tuple[NodeName, ...]) -> LogEntry:
     text = (
         "The disk witness has a copy of the cluster database that this store has lost. It is put"
         f" back once every node of it was heard; still missing: {', '.join(missing)}."
     )
-    return Note(1561, "critical", text)
+    return LogEntry(1561, "critical", text)
 
 
-def copy_is_useless(reason: str) -> Note:
+def copy_is_useless(reason: str) -> LogEntry:
     text = f"The copy of the cluster database on the disk witness was not put back: {reason}."
-    return Note(1561, "critical", text)
+    return LogEntry(1561, "critical", text)
 
 
-def database_put_back(term: Term, revision: int, rows: int) -> Note:
+def database_put_back(term: Term, revision: int, rows: int) -> LogEntry:
     text = (
         f"The cluster database was put back from the copy on the disk witness: {rows} rows, as"
         f" revision {revision} of term {term} had them."
     )
-    return Note(9017, "warning", text)
+    return LogEntry(9017, "warning", text)
 
 
-def quorum_forced(nodes: tuple[NodeName, ...]) -> Note:
+def quorum_forced(nodes: tuple[NodeName, ...]) -> LogEntry:
     text = (
         f"The cluster was forced to run without a quorum on {', '.join(nodes)}: an operator has"
         " sworn that no other node runs anything. What the others decided meanwhile is lost."
     )
-    return Note(9015, "critical", text)
+    return LogEntry(9015, "critical", text)
 
 
-def force_ended() -> Note:
-    return Note(9016, "info", "Enough nodes are back: the cluster runs by its own quorum again.")
+def force_ended() -> LogEntry:
+    return LogEntry(
+        9016, "info", "Enough nodes are back: the cluster runs by its own quorum again."
+    )
 
 
-def node_paused(node: NodeName, draining: bool) -> Note:
+def node_paused(node: NodeName, draining: bool) -> LogEntry:
     text = f"Node {node} was paused: it accepts no groups."
     if draining:
         text = f"Node {node} was paused and is being drained: its VMs move away."
-    return Note(9020, "info", text, node)
+    return LogEntry(9020, "info", text, node)
 
 
-def node_resumed(node: NodeName) -> Note:
-    return Note(9021, "info", f"Node {node} was resumed and accepts groups again.", node)
+def node_resumed(node: NodeName) -> LogEntry:
+    return LogEntry(9021, "info", f"Node {node} was resumed and accepts groups again.", node)
 
 
-def node_stopped(node: NodeName) -> Note:
+def node_stopped(node: NodeName) -> LogEntry:
     text = f"Node {node} was stopped by an operator: its groups move and it leaves the membership."
-    return Note(9022, "info", text, node)
+    return LogEntry(9022, "info", text, node)
 
 
-def node_started(node: NodeName) -> Note:
-    return Note(9023, "info", f"Node {node} was started by an operator and may join again.", node)
+def node_started(node: NodeName) -> LogEntry:
+    return LogEntry(
+        9023, "info", f"Node {node} was started by an operator and may join again.", node
+    )
 
 
-def node_left(node: NodeName, incarnation: Incarnation, view: ViewNumber, reason: str) -> Note:
+def node_left(node: NodeName, incarnation: Incarnation, view: ViewNumber, reason: str) -> LogEntry:
     text = f"Node {node} left the active membership in view {view}: {reason}."
-    return Note(9024, "info", text, node, incarnation=incarnation)
+    return LogEntry(9024, "info", text, node, incarnation=incarnation)
 
 
-def node_evicted(node: NodeName) -> Note:
+def node_evicted(node: NodeName) -> LogEntry:
     text = f"Node {node} was evicted from the cluster and has no vote any more."
-    return Note(1011, "warning", text, node)
+    return LogEntry(1011, "warning", text, node)
 
 
-def drain_ended(node: NodeName, left: tuple[VmName, ...]) -> Note:
+def drain_ended(node: NodeName, left: tuple[VmName, ...]) -> LogEntry:
     if left:
         text = f"The drain of node {node} ended; {', '.join(left)} could not be moved."
-        return Note(1137, "error", text, node)
-    return Note(9025, "info", f"The drain of node {node} is complete.", node)
+        return LogEntry(1137, "error", text, node)
+    return LogEntry(9025, "info", f"The drain of node {node} is complete.", node)
 
 
-def node_limited(node: NodeName, rate_bytes_per_s: int) -> Note:
+def node_limited(node: NodeName, rate_bytes_per_s: int) -> LogEntry:
     text = f"An operator has set node {node}: its migrations {rate_words(rate_bytes_per_s)}."
-    return Note(9052, "info", text, node)
+    return LogEntry(9052, "info", text, node)
 
 
 def rate_words(rate_bytes_per_s: int) -> str:
@@ -236,125 +240,127 @@ def rate_words(rate_bytes_per_s: int) -> str:
     return f"send at most {exact_size(rate_bytes_per_s)}/s"
 
 
-def group_created(vm: VmName, node: NodeName) -> Note:
-    return Note(9030, "info", f"The group {vm} with its two resources was created.", node, vm)
+def group_created(vm: VmName, node: NodeName) -> LogEntry:
+    return LogEntry(9030, "info", f"The group {vm} with its two resources was created.", node, vm)
 
 
-def group_deleted(vm: VmName, node: NodeName) -> Note:
-    return Note(9031, "info", f"The group {vm} was deleted.", node, vm)
+def group_deleted(vm: VmName, node: NodeName) -> LogEntry:
+    return LogEntry(9031, "info", f"The group {vm} was deleted.", node, vm)
 
 
-def group_coming_online(vm: VmName, node: NodeName, epoch: Epoch, how: str = "") -> Note:
+def group_coming_online(vm: VmName, node: NodeName, epoch: Epoch, how: str = "") -> LogEntry:
     """`how`: sentences about the start, such as why it is there."""
     text = f"Group {vm} is coming online on node {node}. {how}".rstrip()
-    return Note(1200, "info", text, node, vm, epoch)
+    return LogEntry(1200, "info", text, node, vm, epoch)
 
 
-def group_online(vm: VmName, node: NodeName, epoch: Epoch) -> Note:
-    return Note(1201, "info", f"Group {vm} is online on node {node}.", node, vm, epoch)
+def group_online(vm: VmName, node: NodeName, epoch: Epoch) -> LogEntry:
+    return LogEntry(1201, "info", f"Group {vm} is online on node {node}.", node, vm, epoch)
 
 
-def group_going_offline(vm: VmName, node: NodeName, epoch: Epoch) -> Note:
-    return Note(1203, "info", f"Group {vm} is going offline on node {node}.", node, vm, epoch)
+def group_going_offline(vm: VmName, node: NodeName, epoch: Epoch) -> LogEntry:
+    return LogEntry(1203, "info", f"Group {vm} is going offline on node {node}.", node, vm, epoch)
 
 
-def group_offline(vm: VmName, node: NodeName, epoch: Epoch) -> Note:
-    return Note(1204, "info", f"Group {vm} is offline on node {node}.", node, vm, epoch)
+def group_offline(vm: VmName, node: NodeName, epoch: Epoch) -> LogEntry:
+    return LogEntry(1204, "info", f"Group {vm} is offline on node {node}.", node, vm, epoch)
 
 
-def group_without_place(vm: VmName, reason: str) -> Note:
-    return Note(1205, "error", f"Group {vm} is not online: {reason}.", vm=vm)
+def group_without_place(vm: VmName, reason: str) -> LogEntry:
+    return LogEntry(1205, "error", f"Group {vm} is not online: {reason}.", vm=vm)
 
 
-def group_failed(vm: VmName, node: NodeName, why: str) -> Note:
-    return Note(1254, "error", f"Group {vm} stays failed: {why}.", node, vm)
+def group_failed(vm: VmName, node: NodeName, why: str) -> LogEntry:
+    return LogEntry(1254, "error", f"Group {vm} stays failed: {why}.", node, vm)
 
 
-def group_failing_over(vm: VmName, node: NodeName, target: NodeName) -> Note:
+def group_failing_over(vm: VmName, node: NodeName, target: NodeName) -> LogEntry:
     text = f"Group {vm} fails over from node {node} to node {target}: its restarts are used up."
-    return Note(1153, "info", text, node, vm)
+    return LogEntry(1153, "info", text, node, vm)
 
 
-def group_retried(vm: VmName, node: NodeName) -> Note:
+def group_retried(vm: VmName, node: NodeName) -> LogEntry:
     text = f"Group {vm}, which had failed, is tried again after its RetryPeriodOnFailure."
-    return Note(9033, "info", text, node, vm)
+    return LogEntry(9033, "info", text, node, vm)
 
 
-def group_stays_offline(vm: VmName, node: NodeName) -> Note:
+def group_stays_offline(vm: VmName, node: NodeName) -> LogEntry:
     text = f"Group {vm} stays offline after the cold start: its PersistentState is 0."
-    return Note(1204, "info", text, node, vm)
+    return LogEntry(1204, "info", text, node, vm)
 
 
-def group_configured(vm: VmName, what: str, settings: str) -> Note:
-    return Note(9032, "info", f"{what} was changed: {settings}.", vm=vm)
+def group_configured(vm: VmName, what: str, settings: str) -> LogEntry:
+    return LogEntry(9032, "info", f"{what} was changed: {settings}.", vm=vm)
 
 
-def group_moved(vm: VmName, node: NodeName, target: NodeName, how: str) -> Note:
+def group_moved(vm: VmName, node: NodeName, target: NodeName, how: str) -> LogEntry:
     text = f"Group {vm} is moving from node {node} to node {target}: {how}."
-    return Note(1641, "info", text, node, vm)
+    return LogEntry(1641, "info", text, node, vm)
 
 
 def resource_failed(
     vm: VmName, node: NodeName, epoch: Epoch, reason: str, kind: str = "Virtual Machine"
-) -> Note:
+) -> LogEntry:
     text = f"Resource {kind} {vm} in group {vm} failed on node {node}: {reason.rstrip('.')}."
-    return Note(1069, "error", text, node, vm, epoch)
+    return LogEntry(1069, "error", text, node, vm, epoch)
 
 
-def resource_deadlocked(vm: VmName, node: NodeName, epoch: Epoch, reason: str) -> tuple[Note, Note]:
+def resource_deadlocked(
+    vm: VmName, node: NodeName, epoch: Epoch, reason: str
+) -> tuple[LogEntry, LogEntry]:
     text = f"Resource Virtual Machine {vm} did not answer within DeadlockTimeout: {reason}."
     host = f"What hosts resource Virtual Machine {vm} on node {node} counts as stuck."
     return (
-        Note(1230, "error", text, node, vm, epoch),
-        Note(1146, "critical", host, node, vm, epoch),
+        LogEntry(1230, "error", text, node, vm, epoch),
+        LogEntry(1146, "critical", host, node, vm, epoch),
     )
 
 
-def owner_lost(vm: VmName, node: NodeName, epoch: Epoch, heard_at: float | None) -> Note:
+def owner_lost(vm: VmName, node: NodeName, epoch: Epoch, heard_at: float | None) -> LogEntry:
     text = f"Resource Virtual Machine {vm} was lost with node {node}; its memory with it."
-    return Note(1069, "error", text, node, vm, epoch, since=heard_at)
+    return LogEntry(1069, "error", text, node, vm, epoch, since=heard_at)
 
 
 def group_moving(
     vm: VmName, attempt: AttemptId, source: NodeName, target: NodeName, epoch: Epoch
-) -> Note:
+) -> LogEntry:
     text = f"Group {vm} is moving from node {source} to node {target}."
-    return Note(1641, "info", text, source, vm, epoch, attempt=attempt)
+    return LogEntry(1641, "info", text, source, vm, epoch, attempt=attempt)
 
 
 def migration_started(
     vm: VmName, attempt: AttemptId, source: NodeName, target: NodeName, epoch: Epoch
-) -> Note:
+) -> LogEntry:
     text = f"Live migration of {vm} from node {source} to node {target} has started."
-    return Note(20417, "info", text, source, vm, epoch, attempt=attempt)
+    return LogEntry(20417, "info", text, source, vm, epoch, attempt=attempt)
 
 
-def migration_queued(vm: VmName, attempt: AttemptId, priority: str, reason: str) -> Note:
+def migration_queued(vm: VmName, attempt: AttemptId, priority: str, reason: str) -> LogEntry:
     text = f"Live migration of {vm} waits with {priority} priority: {reason}"
-    return Note(9041, "info", text, vm=vm, attempt=attempt)
+    return LogEntry(9041, "info", text, vm=vm, attempt=attempt)
 
 
-def migration_committed(vm: VmName, attempt: AttemptId, target: NodeName, epoch: Epoch) -> Note:
+def migration_committed(vm: VmName, attempt: AttemptId, target: NodeName, epoch: Epoch) -> LogEntry:
     text = f"Live migration of {vm} has completed: it belongs to node {target}."
-    return Note(20418, "info", text, target, vm, epoch, attempt=attempt)
+    return LogEntry(20418, "info", text, target, vm, epoch, attempt=attempt)
 
 
 def migration_failed(
     vm: VmName, attempt: AttemptId, source: NodeName, epoch: Epoch, reason: str
-) -> Note:
+) -> LogEntry:
     text = f"Live migration of {vm} failed: {reason.removesuffix('.')}."
-    return Note(21502, "error", text, source, vm, epoch, attempt=attempt)
+    return LogEntry(21502, "error", text, source, vm, epoch, attempt=attempt)
 
 
 def migration_cancelled(
     vm: VmName, attempt: AttemptId, source: NodeName, epoch: Epoch, reason: str
-) -> Note:
+) -> LogEntry:
     text = f"Live migration of {vm} was cancelled: {reason}."
-    return Note(9040, "info", text, source, vm, epoch, attempt=attempt)
+    return LogEntry(9040, "info", text, source, vm, epoch, attempt=attempt)
 
 
-def migration_refused(vm: VmName, attempt: AttemptId, reason: str) -> Note:
-    return Note(
+def migration_refused(vm: VmName, attempt: AttemptId, reason: str) -> LogEntry:
+    return LogEntry(
         21111, "error", f"Live migration of {vm} was refused: {reason}", vm=vm, attempt=attempt
     )
 
@@ -362,106 +368,106 @@ def migration_refused(vm: VmName, attempt: AttemptId, reason: str) -> Note:
 # ---- Saved states
 
 
-def being_saved(vm: VmName, node: NodeName, epoch: Epoch) -> Note:
+def being_saved(vm: VmName, node: NodeName, epoch: Epoch) -> LogEntry:
     text = f"Group {vm} is going offline on node {node}: its memory is being saved."
-    return Note(1203, "info", text, node, vm, epoch)
+    return LogEntry(1203, "info", text, node, vm, epoch)
 
 
-def saved(vm: VmName, node: NodeName, epoch: Epoch) -> Note:
+def saved(vm: VmName, node: NodeName, epoch: Epoch) -> LogEntry:
     text = f"The memory of {vm} was saved on node {node}: it goes on with that when it starts."
-    return Note(9034, "info", text, node, vm, epoch)
+    return LogEntry(9034, "info", text, node, vm, epoch)
 
 
-def not_saved(vm: VmName, node: NodeName, epoch: Epoch, reason: str, stays: bool) -> Note:
+def not_saved(vm: VmName, node: NodeName, epoch: Epoch, reason: str, stays: bool) -> LogEntry:
     instead = "runs on where it is" if stays else "is turned off instead"
     text = f"{vm} was not saved, and {instead}: {reason.rstrip('.')}."
-    return Note(9035, "error", text, node, vm, epoch)
+    return LogEntry(9035, "error", text, node, vm, epoch)
 
 
-def save_cut(vm: VmName, node: NodeName, epoch: Epoch, reason: str) -> Note:
+def save_cut(vm: VmName, node: NodeName, epoch: Epoch, reason: str) -> LogEntry:
     why = f": {reason.rstrip('.')}" if reason else ""
     text = f"{vm} ended on node {node} before it was saved, and its memory is lost{why}."
-    return Note(9035, "error", text, node, vm, epoch)
+    return LogEntry(9035, "error", text, node, vm, epoch)
 
 
-def goes_on(vm: VmName, node: NodeName, epoch: Epoch) -> Note:
+def goes_on(vm: VmName, node: NodeName, epoch: Epoch) -> LogEntry:
     text = f"{vm} goes on from its saved state on node {node}; that is used up."
-    return Note(9036, "info", text, node, vm, epoch)
+    return LogEntry(9036, "info", text, node, vm, epoch)
 
 
-def discarded(vm: VmName, node: NodeName) -> Note:
-    return Note(9037, "warning", f"The saved state of {vm} was discarded.", node, vm)
+def discarded(vm: VmName, node: NodeName) -> LogEntry:
+    return LogEntry(9037, "warning", f"The saved state of {vm} was discarded.", node, vm)
 
 
-def transfer_begun(vm: VmName, node: NodeName, folder: str, inwards: bool) -> Note:
+def transfer_begun(vm: VmName, node: NodeName, folder: str, inwards: bool) -> LogEntry:
     how = "imported from" if inwards else "exported to"
-    return Note(9038, "info", f"{vm} is being {how} {folder} by node {node}.", node, vm)
+    return LogEntry(9038, "info", f"{vm} is being {how} {folder} by node {node}.", node, vm)
 
 
-def transfer_ended(vm: VmName, node: NodeName, folder: str, inwards: bool, reason: str) -> Note:
+def transfer_ended(vm: VmName, node: NodeName, folder: str, inwards: bool, reason: str) -> LogEntry:
     how = "imported from" if inwards else "exported to"
     if reason:
         text = f"{vm} was not {how} {folder}: {reason.rstrip('.')}."
-        return Note(9039, "error", text, node, vm)
-    return Note(9038, "info", f"{vm} was {how} {folder}.", node, vm)
+        return LogEntry(9039, "error", text, node, vm)
+    return LogEntry(9038, "info", f"{vm} was {how} {folder}.", node, vm)
 
 
 # ---- Networks
 
 
-def interface_unreachable(network: NetworkName, node: NodeName) -> Note:
+def interface_unreachable(network: NetworkName, node: NodeName) -> LogEntry:
     text = (
         f"The interface of node {node} on network {network} is not reached by at least one other"
         " node, and it is not known where the fault lies."
     )
-    return Note(1125, "warning", text, node)
+    return LogEntry(1125, "warning", text, node)
 
 
-def interface_up(network: NetworkName, node: NodeName) -> Note:
+def interface_up(network: NetworkName, node: NodeName) -> LogEntry:
     text = f"The interface of node {node} on network {network} is up: every node there reaches it."
-    return Note(1126, "info", text, node)
+    return LogEntry(1126, "info", text, node)
 
 
-def interface_failed(network: NetworkName, node: NodeName) -> Note:
+def interface_failed(network: NetworkName, node: NodeName) -> LogEntry:
     text = (
         f"The interface of node {node} on network {network} has failed: nobody reaches it, while"
         " others reach each other."
     )
-    return Note(1127, "error", text, node)
+    return LogEntry(1127, "error", text, node)
 
 
-def network_partitioned(network: NetworkName) -> Note:
+def network_partitioned(network: NetworkName) -> LogEntry:
     text = f"Network {network} is partitioned: some of its nodes do not reach each other over it."
-    return Note(1129, "warning", text)
+    return LogEntry(1129, "warning", text)
 
 
-def network_down(network: NetworkName) -> Note:
-    return Note(1130, "error", f"Network {network} is down: no node reaches another over it.")
+def network_down(network: NetworkName) -> LogEntry:
+    return LogEntry(1130, "error", f"Network {network} is down: no node reaches another over it.")
 
 
-def network_up(network: NetworkName) -> Note:
-    return Note(1131, "info", f"Network {network} is up again.")
+def network_up(network: NetworkName) -> LogEntry:
+    return LogEntry(1131, "info", f"Network {network} is up again.")
 
 
-def contact_regained(node: NodeName, incarnation: Incarnation, seconds: float) -> Note:
+def contact_regained(node: NodeName, incarnation: Incarnation, seconds: float) -> LogEntry:
     text = (
         f"The connection to node {node} was lost for {seconds:.1f} s and is there again;"
         " it stayed a member all the while."
     )
-    return Note(1592, "info", text, node, incarnation=incarnation)
+    return LogEntry(1592, "info", text, node, incarnation=incarnation)
 
 
-def network_set(network: NetworkName, changes: tuple[str, ...]) -> Note:
-    return Note(9050, "info", f"An operator has set network {network}: {', '.join(changes)}.")
+def network_set(network: NetworkName, changes: tuple[str, ...]) -> LogEntry:
+    return LogEntry(9050, "info", f"An operator has set network {network}: {', '.join(changes)}.")
 
 
-def network_limited(network: NetworkName, rate_bytes_per_s: int) -> Note:
+def network_limited(network: NetworkName, rate_bytes_per_s: int) -> LogEntry:
     return network_set(network, (f"a node's migrations on it {rate_words(rate_bytes_per_s)}",))
 
 
-def migration_networks_set(order: tuple[NetworkName, ...]) -> Note:
+def migration_networks_set(order: tuple[NetworkName, ...]) -> LogEntry:
     text = f"Live migration uses these networks, the first one first: {', '.join(order)}."
-    return Note(9051, "info", text)
+    return LogEntry(9051, "info", text)
 
 
 # ---- Disks and shared volumes
@@ -471,160 +477,164 @@ def _called(disk: str, volume: VolumeName) -> str:
     return f"{disk} ({volume})" if volume not in ("", disk) else disk
 
 
-def disk_added(disk: str, size_bytes: int) -> Note:
-    return Note(9060, "info", f"{disk} of {size_bytes} bytes was added to Available Storage.")
+def disk_added(disk: str, size_bytes: int) -> LogEntry:
+    return LogEntry(9060, "info", f"{disk} of {size_bytes} bytes was added to Available Storage.")
 
 
-def disk_removed(disk: str) -> Note:
-    return Note(9061, "info", f"{disk} was removed from the cluster.")
+def disk_removed(disk: str) -> LogEntry:
+    return LogEntry(9061, "info", f"{disk} was removed from the cluster.")
 
 
-def disk_pending(disk: str, node: NodeName, epoch: Epoch) -> Note:
+def disk_pending(disk: str, node: NodeName, epoch: Epoch) -> LogEntry:
     text = f"{disk} is coming online on node {node}, its owner under epoch {epoch}."
-    return Note(9062, "info", text, node, epoch=epoch)
+    return LogEntry(9062, "info", text, node, epoch=epoch)
 
 
-def disk_online(disk: str, volume: VolumeName, node: NodeName, epoch: Epoch) -> Note:
+def disk_online(disk: str, volume: VolumeName, node: NodeName, epoch: Epoch) -> LogEntry:
     text = f"{_called(disk, volume)} is online on node {node} under epoch {epoch}."
-    return Note(9063, "info", text, node, epoch=epoch)
+    return LogEntry(9063, "info", text, node, epoch=epoch)
 
 
-def disk_moving(disk: str, volume: VolumeName, node: NodeName, why: str) -> Note:
+def disk_moving(disk: str, volume: VolumeName, node: NodeName, why: str) -> LogEntry:
     text = f"{_called(disk, volume)} is released by node {node}: {why}."
-    return Note(9064, "info", text, node)
+    return LogEntry(9064, "info", text, node)
 
 
-def fenced(disk: str, lives: tuple[Incarnation, ...]) -> Note:
+def fenced(disk: str, lives: tuple[Incarnation, ...]) -> LogEntry:
     text = f"The keys of {', '.join(lives)} were removed from {disk}: they cannot write to it."
-    return Note(9065, "warning", text)
+    return LogEntry(9065, "warning", text)
 
 
-def forced(disk: str, volume: VolumeName, lives: tuple[Incarnation, ...]) -> Note:
+def forced(disk: str, volume: VolumeName, lives: tuple[Incarnation, ...]) -> LogEntry:
     text = (
         f"{_called(disk, volume)} was forced: an operator has sworn that the nodes of"
         f" {', '.join(lives)} are off. Their keys were not removed; if one of them still writes,"
         " data are destroyed."
     )
-    return Note(9075, "critical", text)
+    return LogEntry(9075, "critical", text)
 
 
-def disk_owner_lost(disk: str, volume: VolumeName, node: NodeName, epoch: Epoch) -> Note:
+def disk_owner_lost(disk: str, volume: VolumeName, node: NodeName, epoch: Epoch) -> LogEntry:
     text = (
         f"{_called(disk, volume)} has lost its owner, node {node}, which was removed: it moves once"
         " that node can write to it no more."
     )
-    return Note(9066, "warning", text, node, epoch=epoch)
+    return LogEntry(9066, "warning", text, node, epoch=epoch)
 
 
-def owner_gave_up(disk: str, volume: VolumeName, node: NodeName, reason: str) -> Note:
+def owner_gave_up(disk: str, volume: VolumeName, node: NodeName, reason: str) -> LogEntry:
     text = f"Node {node} gave up {_called(disk, volume)}: {reason.rstrip('.')}."
-    return Note(9067, "warning", text, node)
+    return LogEntry(9067, "warning", text, node)
 
 
-def disk_failed(disk: str, volume: VolumeName, node: NodeName, reason: str) -> Note:
+def disk_failed(disk: str, volume: VolumeName, node: NodeName, reason: str) -> LogEntry:
     """5150 for a shared volume, the failed resource's own id for another disk."""
     text = f"{_called(disk, volume)} cannot come online on node {node}: {reason.rstrip('.')}."
-    return Note(5150 if volume else 1069, "error", text, node)
+    return LogEntry(5150 if volume else 1069, "error", text, node)
 
 
-def volumes_enabled(root: str) -> Note:
-    return Note(9068, "info", f"Cluster Shared Volumes are enabled; all nodes have them in {root}.")
+def volumes_enabled(root: str) -> LogEntry:
+    return LogEntry(
+        9068, "info", f"Cluster Shared Volumes are enabled; all nodes have them in {root}."
+    )
 
 
-def volume_added(disk: str, volume: VolumeName) -> Note:
-    return Note(9069, "info", f"{disk} is the shared volume {volume} on all nodes now.")
+def volume_added(disk: str, volume: VolumeName) -> LogEntry:
+    return LogEntry(9069, "info", f"{disk} is the shared volume {volume} on all nodes now.")
 
 
-def volume_removed(disk: str, volume: VolumeName) -> Note:
+def volume_removed(disk: str, volume: VolumeName) -> LogEntry:
     text = f"{disk}, which was the shared volume {volume}, is in Available Storage again."
-    return Note(5133, "info", text)
+    return LogEntry(5133, "info", text)
 
 
-def volume_renamed(disk: str, before: VolumeName, after: VolumeName) -> Note:
-    return Note(9070, "info", f"The shared volume of {disk} is called {after} now, not {before}.")
+def volume_renamed(disk: str, before: VolumeName, after: VolumeName) -> LogEntry:
+    return LogEntry(
+        9070, "info", f"The shared volume of {disk} is called {after} now, not {before}."
+    )
 
 
-def files_removed(vm: VmName, volume: VolumeName) -> Note:
+def files_removed(vm: VmName, volume: VolumeName) -> LogEntry:
     text = f"The files of VM {vm}, which was deleted, are gone from {volume}."
-    return Note(9074, "info", text, vm=vm)
+    return LogEntry(9074, "info", text, vm=vm)
 
 
-def disk_joined_group(disk: str, vm: VmName) -> Note:
-    return Note(9077, "info", f"{disk} belongs to group {vm} now, and is where its VM is.")
+def disk_joined_group(disk: str, vm: VmName) -> LogEntry:
+    return LogEntry(9077, "info", f"{disk} belongs to group {vm} now, and is where its VM is.")
 
 
-def disk_left_group(disk: str) -> Note:
+def disk_left_group(disk: str) -> LogEntry:
     text = f"{disk}, whose VM was deleted, is in Available Storage again."
-    return Note(9078, "info", text)
+    return LogEntry(9078, "info", text)
 
 
-def redirection_set(disk: str, volume: VolumeName, on: bool) -> Note:
+def redirection_set(disk: str, volume: VolumeName, on: bool) -> LogEntry:
     if on:
         text = f"An operator has turned on redirected access for {_called(disk, volume)}."
-        return Note(5136, "info", text)
-    return Note(9071, "info", f"Redirected access for {_called(disk, volume)} was turned off.")
+        return LogEntry(5136, "info", text)
+    return LogEntry(9071, "info", f"Redirected access for {_called(disk, volume)} was turned off.")
 
 
-def maintenance_set(disk: str, volume: VolumeName, on: bool) -> Note:
+def maintenance_set(disk: str, volume: VolumeName, on: bool) -> LogEntry:
     text = f"Maintenance mode of {_called(disk, volume)} was turned {'on' if on else 'off'}."
-    return Note(9072, "info", text)
+    return LogEntry(9072, "info", text)
 
 
 # ---- what nodes report
 
 
-def disk_missing(disk: str, node: NodeName) -> Note:
+def disk_missing(disk: str, node: NodeName) -> LogEntry:
     text = f"Node {node} does not find {disk}: look at its paths to the storage."
-    return Note(1034, "error", text, node)
+    return LogEntry(1034, "error", text, node)
 
 
-def disk_unreadable(disk: str, node: NodeName, reason: str) -> Note:
+def disk_unreadable(disk: str, node: NodeName, reason: str) -> LogEntry:
     text = f"Node {node} finds what is on {disk} corrupt: {reason.rstrip('.')}."
-    return Note(1035, "error", text, node)
+    return LogEntry(1035, "error", text, node)
 
 
-def reservation_lost(disk: str, node: NodeName, reason: str) -> Note:
+def reservation_lost(disk: str, node: NodeName, reason: str) -> LogEntry:
     text = f"Node {node} has lost its right to write to {disk}: {reason.rstrip('.')}."
-    return Note(1038, "critical", text, node)
+    return LogEntry(1038, "critical", text, node)
 
 
-def request_refused(vm: VmName, node: NodeName, epoch: Epoch, deed: str) -> Note:
+def request_refused(vm: VmName, node: NodeName, epoch: Epoch, deed: str) -> LogEntry:
     text = (
         f"Node {node} refused a request ({deed}) of VM {vm} to its disk under epoch {epoch}: the"
         " guest stands still there for a migration."
     )
-    return Note(9076, "error", text, node, vm, epoch)
+    return LogEntry(9076, "error", text, node, vm, epoch)
 
 
-def volume_paused(volume: VolumeName, node: NodeName, reason: str) -> Note:
+def volume_paused(volume: VolumeName, node: NodeName, reason: str) -> LogEntry:
     text = f"I/O of node {node} to {volume} waits: {_reason(reason, 'its owner is not reached')}."
-    return Note(5120, "warning", text, node)
+    return LogEntry(5120, "warning", text, node)
 
 
-def volume_redirected(volume: VolumeName, node: NodeName, reason: str) -> Note:
+def volume_redirected(volume: VolumeName, node: NodeName, reason: str) -> LogEntry:
     why = _reason(reason, "the node has no path of its own")
     text = f"Node {node} reaches {volume} through its owner, no longer directly: {why}."
-    return Note(5121, "warning", text, node)
+    return LogEntry(5121, "warning", text, node)
 
 
-def volume_direct(volume: VolumeName, node: NodeName) -> Note:
-    return Note(9073, "info", f"Node {node} reaches {volume} directly again.", node)
+def volume_direct(volume: VolumeName, node: NodeName) -> LogEntry:
+    return LogEntry(9073, "info", f"Node {node} reaches {volume} directly again.", node)
 
 
-def volume_unreached(volume: VolumeName, node: NodeName, reason: str) -> Note:
+def volume_unreached(volume: VolumeName, node: NodeName, reason: str) -> LogEntry:
     why = _reason(reason, "it has neither a path nor an owner to go through")
-    return Note(5142, "error", f"Node {node} cannot reach {volume}: {why}.", node)
+    return LogEntry(5142, "error", f"Node {node} cannot reach {volume}: {why}.", node)
 
 
-def root_failed(root: str, node: NodeName, reason: str) -> Note:
+def root_failed(root: str, node: NodeName, reason: str) -> LogEntry:
     text = f"Node {node} could not make the folder {root}: {_reason(reason, 'nobody knows why')}."
-    return Note(5122, "error", text, node)
+    return LogEntry(5122, "error", text, node)
 
 
-def root_renamed(root: str, node: NodeName, reason: str) -> Note:
+def root_renamed(root: str, node: NodeName, reason: str) -> LogEntry:
     what = _reason(reason, "it was renamed")
     text = f"Node {node} had a folder {root} that was not of the cluster: {what}."
-    return Note(5123, "warning", text, node)
+    return LogEntry(5123, "warning", text, node)
 
 
 def _reason(given: str, otherwise: str) -> str:
@@ -633,36 +643,38 @@ def _reason(given: str, otherwise: str) -> str:
 
 def storage_moving(
     vm: VmName, node: NodeName, before: tuple[VolumeName, ...], volume: VolumeName
-) -> Note:
+) -> LogEntry:
     text = f"The files of VM {vm} are being moved from {', '.join(before)} to {volume}."
-    return Note(9080, "info", text, node, vm)
+    return LogEntry(9080, "info", text, node, vm)
 
 
 def storage_moved(
     vm: VmName, node: NodeName, before: tuple[VolumeName, ...], volume: VolumeName
-) -> Note:
+) -> LogEntry:
     text = f"VM {vm} has its files on {volume} now, and not on {', '.join(before)} any more."
-    return Note(9081, "info", text, node, vm)
+    return LogEntry(9081, "info", text, node, vm)
 
 
-def storage_move_failed(vm: VmName, node: NodeName, volume: VolumeName, reason: str) -> Note:
+def storage_move_failed(vm: VmName, node: NodeName, volume: VolumeName, reason: str) -> LogEntry:
     text = f"The files of VM {vm} could not be moved to {volume}: {reason.rstrip('.')}."
-    return Note(9082, "warning", text, node, vm)
+    return LogEntry(9082, "warning", text, node, vm)
 
 
-def storage_move_cancelled(vm: VmName, node: NodeName, volume: VolumeName, reason: str) -> Note:
+def storage_move_cancelled(vm: VmName, node: NodeName, volume: VolumeName, reason: str) -> LogEntry:
     text = f"The files of VM {vm} are not moved to {volume}: {reason.rstrip('.')}."
-    return Note(9083, "info", text, node, vm)
+    return LogEntry(9083, "info", text, node, vm)
 
 
-def moved_files_removed(vm: VmName, volume: VolumeName) -> Note:
+def moved_files_removed(vm: VmName, volume: VolumeName) -> LogEntry:
     text = f"What a move of its storage had left of VM {vm} on {volume} is gone."
-    return Note(9084, "info", text, vm=vm)
+    return LogEntry(9084, "info", text, vm=vm)
 
 
-def disk_is_witness(disk: str) -> Note:
-    return Note(9090, "info", f"{disk} is the disk witness of the quorum, and nothing else.")
+def disk_is_witness(disk: str) -> LogEntry:
+    return LogEntry(9090, "info", f"{disk} is the disk witness of the quorum, and nothing else.")
 
 
-def disk_was_witness(disk: str) -> Note:
-    return Note(9091, "info", f"{disk} is the disk witness no more: it is in Available Storage.")
+def disk_was_witness(disk: str) -> LogEntry:
+    return LogEntry(
+        9091, "info", f"{disk} is the disk witness no more: it is in Available Storage."
+    )

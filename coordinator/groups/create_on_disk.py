@@ -12,7 +12,7 @@ from coordinator.storage.disks.states import moved
 from coordinator.storage.vm.files import check_files
 from coordinator.storage.volumes.plans import content_of, new_label, unfit
 from coordinator.store.disk_rows import DiskRow, DiskState
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from protocol.disks import DiskContent, DiskRole
 from protocol.names import NodeName, VmSpec, VolumeName
 
@@ -20,25 +20,25 @@ SPARE_BYTES = 8 * 1024 * 1024
 """Of a disk that is not for virtual disks: journal, tables, and the VM's configuration."""
 
 
-def wanted_disk(scene: Scene, body: CreateVm) -> DiskRow | Declined:
+def wanted_disk(state: CoreState, body: CreateVm) -> DiskRow | Declined:
     """The disk that the VM is to have, as it is now."""
-    row = queries.by_name(scene, body.disk)
+    row = queries.by_name(state, body.disk)
     if row is None:
-        return queries.unknown_disk(scene, body.disk)
+        return queries.unknown_disk(state, body.disk)
     if row.role is not DiskRole.AVAILABLE:
         return not_available_storage(row)
-    if row.state is not DiskState.ONLINE or row.maintenance or not fencing.may_move(scene, row):
+    if row.state is not DiskState.ONLINE or row.maintenance or not fencing.may_move(state, row):
         return busy(row)
     spec = on_disk(body.spec, row)
-    if refusal := unfit(scene, row, force=False) or check_files(scene, body.vm, spec):
+    if refusal := unfit(state, row, force=False) or check_files(state, body.vm, spec):
         return refusal
     needed = sum(disk.size_bytes for disk in body.spec.disks) + SPARE_BYTES
     if needed > row.size_bytes:
-        sentence = (
+        message = (
             f"{row.name} has {row.size_bytes} bytes, and the virtual disks with what is beside them"
             f" need {needed}: make them smaller, or take a larger LUN."
         )
-        return Declined(409, "disk-too-small", sentence)
+        return Declined(409, "disk-too-small", message)
     return row
 
 
@@ -49,40 +49,40 @@ def on_disk(spec: VmSpec, row: DiskRow) -> VmSpec:
     return replace(spec, disks=placed, home=volume)
 
 
-def in_group(scene: Scene, row: DiskRow, node: NodeName) -> DiskRow:
+def in_group(state: CoreState, row: DiskRow, node: NodeName) -> DiskRow:
     """`row` as a part of a VM's group, on its way to `node`, which formats it if it is blank."""
-    formats = content_of(scene, row) is DiskContent.BLANK
+    formats = content_of(state, row) is DiskContent.BLANK
     taken = moved(row, "remount" if row.owner == node else "move")
     assert taken is not None, row.state
     return replace(
         taken,
         role=DiskRole.VM,
         volume=VolumeName(row.name),
-        format_as=new_label(scene, row) if formats else "",
+        format_as=new_label(state, row) if formats else "",
         overwrite=False,
         redirected=False,
         move_to=None,
     )
 
 
-def node_for(scene: Scene, body: CreateVm, row: DiskRow) -> NodeName | Declined:
+def node_for(state: CoreState, body: CreateVm, row: DiskRow) -> NodeName | Declined:
     """The node that the operator named or that placement finds, of those that reach the disk."""
     size = body.spec.memory_bytes
-    able = {node for _, _, node in queries.candidates(scene, row)}
+    able = {node for _, _, node in queries.candidates(state, row)}
     if body.node is None:
-        away = (set(scene.book.nodes) - able) | switches.without(scene, body.spec)
-        refusal = switches.check_anywhere(scene, body.vm, body.spec)
-        return best_node(scene, size, away) or refusal or vm_checks.no_room(scene, size)
-    if refusal := vm_checks.check_receiving(scene, body.node):
+        away = (set(state.cache.nodes) - able) | switches.without(state, body.spec)
+        refusal = switches.check_anywhere(state, body.vm, body.spec)
+        return best_node(state, size, away) or refusal or vm_checks.no_room(state, size)
+    if refusal := vm_checks.check_receiving(state, body.node):
         return refusal
-    if refusal := switches.check(scene, body.node, body.vm, body.spec):
+    if refusal := switches.check(state, body.node, body.vm, body.spec):
         return refusal
     if body.node not in able:
-        sentence = (
+        message = (
             f"Node {body.node} does not reach {row.name}, which VM {body.vm} is to have: choose a"
             " node that does, or look at its paths to the storage."
         )
-        return Declined(409, "disk-not-reached", sentence)
-    if free_bytes(scene, body.node) < size:
-        return vm_checks.too_little(scene, body.node, size)
+        return Declined(409, "disk-not-reached", message)
+    if free_bytes(state, body.node) < size:
+        return vm_checks.too_little(state, body.node, size)
     return body.node

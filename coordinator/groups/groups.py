@@ -12,7 +12,7 @@ from coordinator.storage.vm import group_disks
 from coordinator.store.disk_rows import DiskState
 from coordinator.store.group_rows import CONFIGURATION, MACHINE, GroupRow, ResourceRow
 from coordinator.store.rows import VmRow
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from protocol.names import GroupState, ResourceState, VmName
 
 PROVIDERS = {CONFIGURATION: (), MACHINE: (CONFIGURATION,)}
@@ -42,7 +42,7 @@ class Resource:
         }
 
 
-def vm_state(scene: Scene, vm: VmRow) -> ResourceState:
+def vm_state(state: CoreState, vm: VmRow) -> ResourceState:
     """The state of the VM's own resource, from its row and its owner's newest report."""
     if vm.failed:
         return ResourceState.FAILED
@@ -50,14 +50,14 @@ def vm_state(scene: Scene, vm: VmRow) -> ResourceState:
         return ResourceState.OFFLINE_PENDING if vm.live else ResourceState.OFFLINE
     if not vm.live:
         return ResourceState.OFFLINE if vm.waiting else ResourceState.ONLINE_PENDING
-    group = scene.book.groups.get(vm.name)
+    group = state.cache.groups.get(vm.name)
     if group is not None and group.move_to is not None:
         return ResourceState.OFFLINE_PENDING
-    owner = scene.agents.living(vm.owner, vm.owner_incarnation)
+    owner = state.agents.living(vm.owner, vm.owner_incarnation)
     if owner is None:
         # Nobody can be asked: the owner's guests run as long as its lease, and stop by themselves.
         return ResourceState.ONLINE
-    attempt = None if vm.attempt is None else scene.book.attempts.get(vm.attempt)
+    attempt = None if vm.attempt is None else state.cache.attempts.get(vm.attempt)
     if attempt is not None and attempt.target_incarnation == vm.owner_incarnation:
         return ResourceState.ONLINE  # it has just come here and need not start
     return (
@@ -102,7 +102,7 @@ def resources(vm: VmName, state: ResourceState) -> tuple[Resource, ...]:
     )
 
 
-def disk_resources(scene: Scene, row: VmRow) -> list[dict[str, Any]]:
+def disk_resources(state: CoreState, row: VmRow) -> list[dict[str, Any]]:
     """The Physical Disks of the group: they come online first."""
     return [
         {
@@ -110,11 +110,11 @@ def disk_resources(scene: Scene, row: VmRow) -> list[dict[str, Any]]:
             "group": row.name,
             "owner": disk.owner or row.owner,
             "settings": {},
-            "possible_owners": sorted(node for _, _, node in queries.candidates(scene, disk)),
+            "possible_owners": sorted(node for _, _, node in queries.candidates(state, disk)),
             "restarts": 0,
             "reason": disk.reason,
         }
-        for disk in group_disks.rows_of(scene, row.spec)
+        for disk in group_disks.rows_of(state, row.spec)
     ]
 
 
@@ -133,10 +133,10 @@ def group_state(states: Sequence[ResourceState]) -> GroupState:
 # ---- what is shown
 
 
-def group_data(scene: Scene, row: VmRow) -> dict[str, Any]:
+def group_data(core_state: CoreState, row: VmRow) -> dict[str, Any]:
     """All of a group: its state, its settings with their defaults, and how often it failed."""
-    group = scene.book.group(row.name)
-    parts = resource_data(scene, row)
+    group = core_state.cache.group(row.name)
+    parts = resource_data(core_state, row)
     state = group_state([ResourceState(part["state"]) for part in parts])
     return {
         "name": row.name,
@@ -149,16 +149,16 @@ def group_data(scene: Scene, row: VmRow) -> dict[str, Any]:
         "reason": reason(row, group),
         "moving_to": group.move_to,
         "failovers": group.failovers,
-        "failover_limit": failover_limit(group, len(scene.book.nodes)),
+        "failover_limit": failover_limit(group, len(core_state.cache.nodes)),
         "retry_at": group.retry_at if row.failed else None,
     }
 
 
-def resource_data(scene: Scene, row: VmRow) -> tuple[dict[str, Any], ...]:
-    group, nodes = scene.book.group(row.name), sorted(scene.book.nodes)
-    found = disk_resources(scene, row)
+def resource_data(state: CoreState, row: VmRow) -> tuple[dict[str, Any], ...]:
+    group, nodes = state.cache.group(row.name), sorted(state.cache.nodes)
+    found = disk_resources(state, row)
     providers = [part["name"] for part in found]
-    for part, shown in zip(ORDER, resources(row.name, vm_state(scene, row)), strict=True):
+    for part, shown in zip(ORDER, resources(row.name, vm_state(state, row)), strict=True):
         kept: ResourceRow = getattr(group, part)
         found.append(
             {
@@ -175,8 +175,8 @@ def resource_data(scene: Scene, row: VmRow) -> tuple[dict[str, Any], ...]:
     return tuple(found)
 
 
-def groups_data(scene: Scene) -> Iterable[dict[str, Any]]:
-    return [group_data(scene, row) for _, row in sorted(scene.book.vms.items())]
+def groups_data(state: CoreState) -> Iterable[dict[str, Any]]:
+    return [group_data(state, row) for _, row in sorted(state.cache.vms.items())]
 
 
 def persistent_state(row: VmRow, group: GroupRow) -> int:

@@ -24,14 +24,14 @@ from coordinator.store.disk_rows import disk_key
 from coordinator.store.group_rows import GroupRow, group_key
 from coordinator.store.rows import VIEW, VmRow, node_key, vm_key
 from coordinator.store.tombstones import DeletedRow, deleted_key
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, RequestPlan
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import RequestPlan, WriteSet
 from protocol.names import Epoch, VmName
 
 
 def no_cluster() -> Declined:
-    sentence = "There is no cluster yet: form one first."
-    return Declined(409, "no-cluster", sentence)
+    message = "There is no cluster yet: form one first."
+    return Declined(409, "no-cluster", message)
 
 
 def wished(group: GroupRow) -> GroupRow:
@@ -40,8 +40,8 @@ def wished(group: GroupRow) -> GroupRow:
     return replace(group, settings=kept)
 
 
-def _group_keys(scene: Scene, vm: VmName) -> tuple[str, ...]:
-    return (group_key(vm),) if vm in scene.book.groups else ()
+def _group_keys(state: CoreState, vm: VmName) -> tuple[str, ...]:
+    return (group_key(vm),) if vm in state.cache.groups else ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,76 +51,76 @@ class Create(RequestPlan):
     request: RequestId
     body: CreateVm
 
-    def draft(self, scene: Scene) -> Draft | Declined:
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         body = self.body
-        if scene.book.cluster is None:
+        if core_state.cache.cluster is None:
             return no_cluster()
         if refusal := vm_checks.check_vm_name(body.vm):
             return refusal
-        if body.vm in scene.book.vms:
-            sentence = f"A VM {body.vm!r} exists already: choose another name."
-            return Declined(409, "vm-exists", sentence)
-        if refusal := vm_checks.check_spec(scene, body.spec) or files.check_place(body):
+        if body.vm in core_state.cache.vms:
+            message = f"A VM {body.vm!r} exists already: choose another name."
+            return Declined(409, "vm-exists", message)
+        if refusal := vm_checks.check_spec(core_state, body.spec) or files.check_place(body):
             return refusal
-        spec = with_address(scene, body.spec)
+        spec = with_address(core_state, body.spec)
         if isinstance(spec, Declined):
             return spec
         body = replace(body, spec=spec)
         if body.disk:
-            return self._on_disk(scene, body)
-        spec = body.spec if body.local else proposed(scene, body.spec)
+            return self._on_disk(core_state, body)
+        spec = body.spec if body.local else proposed(core_state, body.spec)
         if isinstance(spec, Declined):
             return spec
         body = replace(body, spec=spec)
-        node = vm_checks.node_for_new_vm(scene, body)
+        node = vm_checks.node_for_new_vm(core_state, body)
         if isinstance(node, Declined):
             return node
-        earlier = scene.book.deleted.get(body.vm)
-        if earlier is not None and (refusal := delete_cleanup.check_gone(scene, earlier)):
+        earlier = core_state.cache.deleted.get(body.vm)
+        if earlier is not None and (refusal := delete_cleanup.check_gone(core_state, earlier)):
             return refusal
         # Nodes refuse epochs that they have seen, also those of a VM that had the name before.
         epoch = Epoch(0) if earlier is None else earlier.epoch
         row = VmRow(body.vm, body.spec, owner=node, epoch=epoch)
-        notes = [entries.group_created(body.vm, node)]
+        log_entries = [entries.group_created(body.vm, node)]
         if body.start:
-            row = given(scene, row, node)
-            notes.append(entries.group_coming_online(body.vm, node, row.epoch))
-        return Draft(
-            relies=(VIEW, node_key(node), *requirements.keys_for(scene, row.spec)),
+            row = given(core_state, row, node)
+            log_entries.append(entries.group_coming_online(body.vm, node, row.epoch))
+        return WriteSet(
+            read_set=(VIEW, node_key(node), *requirements.keys_for(core_state, row.spec)),
             puts=((vm_key(body.vm), row.data()),),
             deletes=() if earlier is None else (deleted_key(body.vm),),
-            notes=tuple(notes),
+            log_entries=tuple(log_entries),
         )
 
-    def _on_disk(self, scene: Scene, body: CreateVm) -> Draft | Declined:
+    def _on_disk(self, state: CoreState, body: CreateVm) -> WriteSet | Declined:
         """With a disk from Available Storage. The VM starts once that is online on its node."""
-        disk = create_on_disk.wanted_disk(scene, body)
+        disk = create_on_disk.wanted_disk(state, body)
         if isinstance(disk, Declined):
             return disk
-        node = create_on_disk.node_for(scene, body, disk)
+        node = create_on_disk.node_for(state, body, disk)
         if isinstance(node, Declined):
             return node
-        earlier = scene.book.deleted.get(body.vm)
-        if earlier is not None and (refusal := delete_cleanup.check_gone(scene, earlier)):
+        earlier = state.cache.deleted.get(body.vm)
+        if earlier is not None and (refusal := delete_cleanup.check_gone(state, earlier)):
             return refusal
         epoch = Epoch(0) if earlier is None else earlier.epoch
         spec = create_on_disk.on_disk(body.spec, disk)
         row = VmRow(body.vm, spec, owner=node, epoch=epoch, on=body.start)
-        taken = create_on_disk.in_group(scene, disk, node)
-        group = replace(scene.book.group(body.vm), move_to=node if body.start else None)
-        notes = (
+        taken = create_on_disk.in_group(state, disk, node)
+        group = replace(state.cache.group(body.vm), move_to=node if body.start else None)
+        log_entries = (
             entries.group_created(body.vm, node),
             entries.disk_joined_group(disk.name, body.vm),
         )
-        return Draft(
-            relies=(VIEW, node_key(node)),
+        return WriteSet(
+            read_set=(VIEW, node_key(node)),
             puts=(
                 (vm_key(body.vm), row.data()),
                 (disk_key(disk.id), taken.data()),
-                *group_puts(scene, group),
+                *group_puts(state, group),
             ),
             deletes=() if earlier is None else (deleted_key(body.vm),),
-            notes=notes,
+            log_entries=log_entries,
         )
 
 
@@ -131,24 +131,24 @@ class Remove(RequestPlan):
     request: RequestId
     vm: VmName
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        vm = scene.book.vms.get(self.vm)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = core_state.cache.vms.get(self.vm)
         if vm is None:
-            return preconditions.unknown_vm(scene, self.vm)
+            return preconditions.unknown_vm(core_state, self.vm)
         if (vm.on and not vm.failed) or vm.live:
-            sentence = f"VM {vm.name} is not off: stop it and wait until it is Offline."
-            return Declined(409, "vm-on", sentence)
+            message = f"VM {vm.name} is not off: stop it and wait until it is Offline."
+            return Declined(409, "vm-on", message)
         if refusal := preconditions.check_at_rest(vm):
             return refusal
         if vm.spec.saved is not None and vm.spec.saved.node:
-            sentence = f"Node {vm.owner} has the saved state of VM {vm.name}: discard it first."
-            return Declined(409, "vm-saved", sentence)
-        note = entries.group_deleted(vm.name, vm.owner)
-        left = DeletedRow(vm.name, vm.epoch, delete_cleanup.disks_of(scene, vm.spec))
-        return Draft(
+            message = f"Node {vm.owner} has the saved state of VM {vm.name}: discard it first."
+            return Declined(409, "vm-saved", message)
+        log_entry = entries.group_deleted(vm.name, vm.owner)
+        left = DeletedRow(vm.name, vm.epoch, delete_cleanup.disks_of(core_state, vm.spec))
+        return WriteSet(
             puts=((deleted_key(vm.name), left.data()),),
-            deletes=(vm_key(vm.name), *_group_keys(scene, vm.name)),
-            notes=(note,),
+            deletes=(vm_key(vm.name), *_group_keys(core_state, vm.name)),
+            log_entries=(log_entry,),
         )
 
 
@@ -159,42 +159,45 @@ class TurnOn(RequestPlan):
     request: RequestId
     vm: VmName
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        vm = scene.book.vms.get(self.vm)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = core_state.cache.vms.get(self.vm)
         if vm is None:
-            return preconditions.unknown_vm(scene, self.vm)
+            return preconditions.unknown_vm(core_state, self.vm)
         if vm.on and not vm.failed:
-            sentence = f"VM {vm.name} is on already."
-            return Declined(409, "vm-on", sentence)
+            message = f"VM {vm.name} is on already."
+            return Declined(409, "vm-on", message)
         if refusal := preconditions.check_not_copied(vm):
             return refusal
         wanted = replace(vm, on=True, failed="", waiting="")
-        group = wished(fresh(scene.book.group(vm.name)))
+        group = wished(fresh(core_state.cache.group(vm.name)))
         if vm.live:
             # It is still being stopped: it starts anew once it has.
-            return Draft(puts=((vm_key(vm.name), wanted.data()), *group_puts(scene, group)))
-        busy = vm.owner in cleaning_up(scene, vm.name)
-        stays = not busy and vm_checks.check_receiving(scene, vm.owner) is None
-        roomy = stays and free_bytes(scene, vm.owner) >= 0 and group.may_be_on(vm.owner)
-        roomy = roomy and requirements.may_run(scene, vm.owner, vm.spec)
-        roomy = roomy and processors.fits(scene, vm.owner, vm)
-        node = vm.owner if roomy else place_for(scene, wanted)
-        if node is None and (refusal := processors.check_saved(scene, vm)):
+            return WriteSet(puts=((vm_key(vm.name), wanted.data()), *group_puts(core_state, group)))
+        busy = vm.owner in cleaning_up(core_state, vm.name)
+        stays = not busy and vm_checks.check_receiving(core_state, vm.owner) is None
+        roomy = stays and free_bytes(core_state, vm.owner) >= 0 and group.may_be_on(vm.owner)
+        roomy = roomy and requirements.may_run(core_state, vm.owner, vm.spec)
+        roomy = roomy and processors.fits(core_state, vm.owner, vm)
+        node = vm.owner if roomy else place_for(core_state, wanted)
+        if node is None and (refusal := processors.check_saved(core_state, vm)):
             return refusal
         if node is None:
-            sentence = (
-                f"VM {vm.name} cannot start: {without_place(scene, vm)}: make room or add a node."
+            message = (
+                f"VM {vm.name} cannot start: {without_place(core_state, vm)}: make room or add a "
+                "node."
             )
             stored = vm.spec.volumes and (
-                requirements.why_waits(scene, vm.spec)
-                or not any(requirements.is_reached(scene, n, vm.spec) for n in scene.book.nodes)
+                requirements.why_waits(core_state, vm.spec)
+                or not any(
+                    requirements.is_reached(core_state, n, vm.spec) for n in core_state.cache.nodes
+                )
             )
-            return Declined(409, "volume-offline" if stored else "no-memory", sentence)
-        row = given(scene, wanted, node)
-        note = entries.group_coming_online(vm.name, node, row.epoch)
-        puts = ((vm_key(vm.name), row.data()), *group_puts(scene, seated(scene, group)))
-        relied = (VIEW, *requirements.keys_for(scene, vm.spec))
-        return Draft(relies=relied, puts=puts, notes=(note,))
+            return Declined(409, "volume-offline" if stored else "no-memory", message)
+        row = given(core_state, wanted, node)
+        log_entry = entries.group_coming_online(vm.name, node, row.epoch)
+        puts = ((vm_key(vm.name), row.data()), *group_puts(core_state, seated(core_state, group)))
+        relied = (VIEW, *requirements.keys_for(core_state, vm.spec))
+        return WriteSet(read_set=relied, puts=puts, log_entries=(log_entry,))
 
 
 @dataclass(frozen=True, slots=True)
@@ -204,19 +207,22 @@ class TurnOff(RequestPlan):
     request: RequestId
     vm: VmName
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        vm = scene.book.vms.get(self.vm)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = core_state.cache.vms.get(self.vm)
         if vm is None:
-            return preconditions.unknown_vm(scene, self.vm)
+            return preconditions.unknown_vm(core_state, self.vm)
         if not vm.on and not (vm.live and vm.saves):
-            sentence = f"VM {vm.name} is off already, or about to be."
-            return Declined(409, "vm-off", sentence)
+            message = f"VM {vm.name} is off already, or about to be."
+            return Declined(409, "vm-off", message)
         if refusal := preconditions.check_at_rest(vm):
             return refusal
         row = replace(vm, on=False, failed="", waiting="", saves=False)
-        note = entries.group_going_offline(vm.name, vm.owner, vm.epoch)
-        group = replace(wished(scene.book.group(vm.name)), move_to=None, retry_at=None)
-        return Draft(puts=((vm_key(vm.name), row.data()), *group_puts(scene, group)), notes=(note,))
+        log_entry = entries.group_going_offline(vm.name, vm.owner, vm.epoch)
+        group = replace(wished(core_state.cache.group(vm.name)), move_to=None, retry_at=None)
+        return WriteSet(
+            puts=((vm_key(vm.name), row.data()), *group_puts(core_state, group)),
+            log_entries=(log_entry,),
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -227,28 +233,28 @@ class LimitProcessor(RequestPlan):
     vm: VmName
     compatible: bool
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        vm = scene.book.vms.get(self.vm)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = core_state.cache.vms.get(self.vm)
         if vm is None:
-            return preconditions.unknown_vm(scene, self.vm)
+            return preconditions.unknown_vm(core_state, self.vm)
         if (vm.on and not vm.failed) or vm.live:
-            sentence = (
+            message = (
                 f"VM {vm.name} is not off, and what it uses of a processor changes only while it"
                 " is: stop it first."
             )
-            return Declined(409, "vm-on", sentence)
+            return Declined(409, "vm-on", message)
         if vm.spec.saved is not None:
-            sentence = (
+            message = (
                 f"VM {vm.name} is saved, and goes on with the processor that it was given: start it"
                 " and stop it, or discard its saved state."
             )
-            return Declined(409, "vm-saved", sentence)
+            return Declined(409, "vm-saved", message)
         if refusal := preconditions.check_not_copied(vm):
             return refusal
         row = replace(vm, spec=replace(vm.spec, compatible=self.compatible))
         words = f"compatible = {'on' if self.compatible else 'off'}"
-        note = entries.group_configured(vm.name, f"VM {vm.name}", words)
-        return Draft(puts=((vm_key(vm.name), row.data()),), notes=(note,))
+        log_entry = entries.group_configured(vm.name, f"VM {vm.name}", words)
+        return WriteSet(puts=((vm_key(vm.name), row.data()),), log_entries=(log_entry,))
 
-    def answer(self, scene: Scene) -> dict[str, object]:
+    def answer(self, state: CoreState) -> dict[str, object]:
         return {"vm": self.vm}

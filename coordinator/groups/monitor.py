@@ -7,7 +7,7 @@ from coordinator.groups import health
 from coordinator.groups.health import Limits, Phase, Sick, Sight, Stuck, Watched
 from coordinator.store.group_rows import MACHINE, ResourceRow
 from coordinator.store.rows import VmRow
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from protocol.names import Epoch, Incarnation, VmName
 
 FRESH_PINGS = 2
@@ -30,8 +30,8 @@ DEFAULTS = Limits.of(ResourceRow())
 class Watching:
     """A new leader has seen nothing yet, so it judges later than an old one, never sooner."""
 
-    def __init__(self, scene: Scene) -> None:
-        self._scene = scene
+    def __init__(self, state: CoreState) -> None:
+        self._state = state
         self._watched: dict[VmName, Watched] = {}
         self._ill: dict[VmName, Ill] = {}
 
@@ -50,16 +50,16 @@ class Watching:
     def fell_ill(self, row: VmRow, ill: Ill) -> None:
         self._ill[row.name] = ill
 
-    def cause(self, vm: VmName, life: Incarnation, epoch: Epoch) -> Ill | None:
+    def cause(self, vm: VmName, incarnation: Incarnation, epoch: Epoch) -> Ill | None:
         """Why it was ended, when its end is told."""
         ill = self._ill.get(vm)
-        if ill is None or ill.life != life or ill.epoch != epoch:
+        if ill is None or ill.life != incarnation or ill.epoch != epoch:
             return None
         return ill
 
     def check(self, row: VmRow, agent: Agent, stopping: bool) -> Ill | Stuck | None:
         """One look at a live VM whose owner is connected and which no attempt decides about."""
-        scene, group = self._scene, self._scene.book.groups.get(row.name)
+        state, group = self._state, self._state.cache.groups.get(row.name)
         plain = group is None or not group.machine.settings
         limits = DEFAULTS if plain or group is None else Limits.of(group.machine)
         report = agent.vms.get(row.name)
@@ -72,16 +72,16 @@ class Watching:
         else:
             phase = Phase.STARTING
         has_lease = agent.lease_s > 0
-        late_s = FRESH_PINGS * scene.book.timing.delay_s
+        late_s = FRESH_PINGS * state.cache.timing.delay_s
         sight = Sight(
             agent.incarnation,
             row.epoch,
             phase,
-            agent.heard_at if agent.ponged and scene.now - agent.heard_at <= late_s else None,
+            agent.heard_at if agent.ponged and state.now - agent.heard_at <= late_s else None,
             report,
             health.excuses(report, row.spec.workload, has_lease),
         )
-        watched, finding = health.look(self._watched.get(row.name), sight, limits, scene.now)
+        watched, finding = health.look(self._watched.get(row.name), sight, limits, state.now)
         self._watched[row.name] = watched
         match finding:
             case Sick(reason):

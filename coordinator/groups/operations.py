@@ -24,35 +24,35 @@ from coordinator.store.group_rows import (
     group_key,
 )
 from coordinator.store.rows import VIEW, VmRow, vm_key
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, RequestPlan
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import RequestPlan, WriteSet
 from protocol.names import NodeName, VmName
 from protocol.suggestions import unknown
 
 COLD = "it is stopped here and starts cold there; to keep it running, live migrate it"
 
 
-def unknown_group(scene: Scene, group: VmName) -> Declined:
-    sentence = unknown("group", group, scene.book.vms, "name one that exists")
-    return Declined(404, "unknown-group", sentence)
+def unknown_group(state: CoreState, group: VmName) -> Declined:
+    message = unknown("group", group, state.cache.vms, "name one that exists")
+    return Declined(404, "unknown-group", message)
 
 
-def unknown_resource(scene: Scene, name: str) -> Declined:
-    names = [f"{kind} {vm}" for vm in scene.book.vms for kind in KINDS.values()]
-    sentence = unknown("resource", name, names, "name one that exists")
-    return Declined(404, "unknown-resource", sentence)
+def unknown_resource(state: CoreState, name: str) -> Declined:
+    names = [f"{kind} {vm}" for vm in state.cache.vms for kind in KINDS.values()]
+    message = unknown("resource", name, names, "name one that exists")
+    return Declined(404, "unknown-resource", message)
 
 
-def resource_named(scene: Scene, name: str) -> tuple[VmRow, str] | None:
+def resource_named(state: CoreState, name: str) -> tuple[VmRow, str] | None:
     """The VM and the part of its group that `name` stands for, whatever its case."""
     for part in (CONFIGURATION, MACHINE):
         prefix = f"{KINDS[part]} "
         if not name.lower().startswith(prefix.lower()):
             continue
         wanted = name[len(prefix) :]
-        if (exact := scene.book.vms.get(VmName(wanted))) is not None:
+        if (exact := state.cache.vms.get(VmName(wanted))) is not None:
             return exact, part
-        for vm in scene.book.vms.values():
+        for vm in state.cache.vms.values():
             if vm.name.lower() == wanted.lower():
                 return vm, part
     return None
@@ -80,30 +80,33 @@ class ConfigureGroup(RequestPlan):
     group: VmName
     settings: tuple[tuple[str, Any], ...]
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        vm = scene.book.vms.get(self.group)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = core_state.cache.vms.get(self.group)
         if vm is None:
-            return unknown_group(scene, self.group)
-        found = checked(GROUP, self.settings, scene.book.nodes, f"Group {vm.name}")
+            return unknown_group(core_state, self.group)
+        found = checked(GROUP, self.settings, core_state.cache.nodes, f"Group {vm.name}")
         if isinstance(found, Declined):
             return found
         if found.get("PersistentState") == 1 and not vm.on:
-            sentence = f"Group {vm.name} is off: start it, and its PersistentState is 1."
-            return Declined(409, "group-off", sentence)
-        row = scene.book.group(vm.name)
+            message = f"Group {vm.name} is off: start it, and its PersistentState is 1."
+            return Declined(409, "group-off", message)
+        row = core_state.cache.group(vm.name)
         changed = replace(row, settings=with_settings(row.settings, found))
-        if "PreferredOwners" in found and scene.held is not None:
+        if "PreferredOwners" in found and core_state.held is not None:
             # Owners that are here already call nothing back; they do when they come again.
-            lives = (scene.held.incarnation_of(node) for node in changed.preferred)
-            changed = replace(changed, passed=tuple(life for life in lives if life is not None))
-        return Draft(
-            relies=(vm_key(vm.name),),
+            lives = (core_state.held.incarnation_of(node) for node in changed.preferred)
+            changed = replace(
+                changed,
+                passed=tuple(incarnation for incarnation in lives if incarnation is not None),
+            )
+        return WriteSet(
+            read_set=(vm_key(vm.name),),
             puts=((group_key(vm.name), changed.data()),),
-            notes=(entries.group_configured(vm.name, f"Group {vm.name}", _words(found)),),
+            log_entries=(entries.group_configured(vm.name, f"Group {vm.name}", _words(found)),),
         )
 
-    def answer(self, scene: Scene) -> dict[str, Any]:
-        return {"group": self.group, "settings": scene.book.group(self.group).shown()}
+    def answer(self, state: CoreState) -> dict[str, Any]:
+        return {"group": self.group, "settings": state.cache.group(self.group).shown()}
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,37 +117,37 @@ class ConfigureResource(RequestPlan):
     resource: str
     settings: tuple[tuple[str, Any], ...]
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        named = resource_named(scene, self.resource)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        named = resource_named(core_state, self.resource)
         if named is None:
-            return unknown_resource(scene, self.resource)
+            return unknown_resource(core_state, self.resource)
         vm, part = named
         name = f"{KINDS[part]} {vm.name}"
-        found = checked(RESOURCE, self.settings, scene.book.nodes, f"Resource {name}")
+        found = checked(RESOURCE, self.settings, core_state.cache.nodes, f"Resource {name}")
         if isinstance(found, Declined):
             return found
-        row = scene.book.group(vm.name)
+        row = core_state.cache.group(vm.name)
         resource: ResourceRow = getattr(row, part)
         resource = replace(resource, settings=with_settings(resource.settings, found))
         period, retry = (resource.number(n) for n in ("RestartPeriod", "RetryPeriodOnFailure"))
         if retry < period:
-            sentence = (
+            message = (
                 f"RetryPeriodOnFailure, {retry} ms, must be at least RestartPeriod, {period} ms."
             )
-            return Declined(422, "out-of-range", sentence)
+            return Declined(422, "out-of-range", message)
         changed = with_part(row, part, resource)
-        return Draft(
-            relies=(vm_key(vm.name),),
+        return WriteSet(
+            read_set=(vm_key(vm.name),),
             puts=((group_key(vm.name), changed.data()),),
-            notes=(entries.group_configured(vm.name, f"Resource {name}", _words(found)),),
+            log_entries=(entries.group_configured(vm.name, f"Resource {name}", _words(found)),),
         )
 
-    def answer(self, scene: Scene) -> dict[str, Any]:
-        named = resource_named(scene, self.resource)
+    def answer(self, state: CoreState) -> dict[str, Any]:
+        named = resource_named(state, self.resource)
         if named is None:
             return {"resource": self.resource}
         vm, part = named
-        resource: ResourceRow = getattr(scene.book.group(vm.name), part)
+        resource: ResourceRow = getattr(state.cache.group(vm.name), part)
         return {"resource": f"{KINDS[part]} {vm.name}", "settings": resource.shown()}
 
 
@@ -164,16 +167,16 @@ class Relocate(RequestPlan):
     group: VmName
     node: NodeName | None
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        vm = scene.book.vms.get(self.group)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = core_state.cache.vms.get(self.group)
         if vm is None:
-            return unknown_group(scene, self.group)
+            return unknown_group(core_state, self.group)
         if refusal := preconditions.check_at_rest(vm):
             return refusal
-        node = self._target(scene, vm)
+        node = self._target(core_state, vm)
         if isinstance(node, Declined):
             return node
-        group = scene.book.group(vm.name)
+        group = core_state.cache.group(vm.name)
         if vm.live:
             by_file = saving.goes_by_file(vm, group)
             how = "it is saved here and goes on there" if by_file else COLD
@@ -181,47 +184,47 @@ class Relocate(RequestPlan):
         else:
             how = "it was not running"
             row = replace(vm, owner=node, waiting="")
-        note = entries.group_moved(vm.name, vm.owner, node, how)
-        return Draft(
-            relies=(VIEW,),
+        log_entry = entries.group_moved(vm.name, vm.owner, node, how)
+        return WriteSet(
+            read_set=(VIEW,),
             puts=((vm_key(vm.name), row.data()), (group_key(vm.name), group.data())),
-            notes=(note,),
+            log_entries=(log_entry,),
         )
 
-    def _target(self, scene: Scene, vm: VmRow) -> NodeName | Declined:
-        group, size = scene.book.group(vm.name), vm.spec.memory_bytes
+    def _target(self, state: CoreState, vm: VmRow) -> NodeName | Declined:
+        group, size = state.cache.group(vm.name), vm.spec.memory_bytes
         if vm.live and not vm.on:
-            sentence = f"Group {vm.name} is going offline: wait until it is, then move it."
-            return Declined(409, "vm-pending", sentence)
-        if self.node != vm.owner and (refusal := requirements.check_may_leave(scene, vm)):
+            message = f"Group {vm.name} is going offline: wait until it is, then move it."
+            return Declined(409, "vm-pending", message)
+        if self.node != vm.owner and (refusal := requirements.check_may_leave(state, vm)):
             return refusal
-        avoid = cleaning_up(scene, vm.name) | {vm.owner}
+        avoid = cleaning_up(state, vm.name) | {vm.owner}
         by_file = vm.live and saving.goes_by_file(vm, group)
         if by_file:
-            avoid |= processors.without(scene, vm.spec)
+            avoid |= processors.without(state, vm.spec)
         if self.node is None:
-            return best_node(scene, size, avoid, None, group) or vm_checks.no_room(scene, size)
-        if self.node not in scene.book.nodes:
-            return preconditions.unknown_node(scene, self.node)
+            return best_node(state, size, avoid, None, group) or vm_checks.no_room(state, size)
+        if self.node not in state.cache.nodes:
+            return preconditions.unknown_node(state, self.node)
         if self.node == vm.owner:
-            sentence = f"Group {vm.name} is on node {vm.owner} already: choose another node."
-            return Declined(409, "same-node", sentence)
-        if refusal := vm_checks.check_receiving(scene, self.node):
+            message = f"Group {vm.name} is on node {vm.owner} already: choose another node."
+            return Declined(409, "same-node", message)
+        if refusal := vm_checks.check_receiving(state, self.node):
             return refusal
-        if refusal := switches.check(scene, self.node, vm.name, vm.spec):
+        if refusal := switches.check(state, self.node, vm.name, vm.spec):
             return refusal
         goes_on = by_file or vm.spec.saved is not None
-        if goes_on and (refusal := processors.check(scene, self.node, vm)):
+        if goes_on and (refusal := processors.check(state, self.node, vm)):
             return refusal
         if not group.may_be_on(self.node):
-            sentence = f"Node {self.node} is no possible owner of the resources of {vm.name}."
-            return Declined(409, "not-possible-owner", sentence)
-        if self.node not in fitting(scene, size, replace(group, settings=()), avoid):
-            return vm_checks.too_little(scene, self.node, size)
+            message = f"Node {self.node} is no possible owner of the resources of {vm.name}."
+            return Declined(409, "not-possible-owner", message)
+        if self.node not in fitting(state, size, replace(group, settings=()), avoid):
+            return vm_checks.too_little(state, self.node, size)
         return self.node
 
-    def answer(self, scene: Scene) -> dict[str, Any]:
-        vm, group = scene.book.vms[self.group], scene.book.group(self.group)
+    def answer(self, state: CoreState) -> dict[str, Any]:
+        vm, group = state.cache.vms[self.group], state.cache.group(self.group)
         how = "cold" if vm.live else "at rest"
         how = "saved" if vm.live and saving.goes_by_file(vm, group) else how
         return {"group": vm.name, "from": vm.owner, "node": group.move_to or vm.owner, "how": how}
@@ -234,22 +237,22 @@ class FailOnPurpose(RequestPlan):
     request: RequestId
     resource: str
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        named = resource_named(scene, self.resource)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        named = resource_named(core_state, self.resource)
         if named is None:
-            return unknown_resource(scene, self.resource)
+            return unknown_resource(core_state, self.resource)
         vm, _ = named
         if not (vm.on and vm.live):
-            sentence = f"Resource {self.resource} is not online: start group {vm.name} first."
-            return Declined(409, "vm-off", sentence)
+            message = f"Resource {self.resource} is not online: start group {vm.name} first."
+            return Declined(409, "vm-off", message)
         if refusal := preconditions.check_at_rest(vm):
             return refusal
-        if scene.agents.living(vm.owner, vm.owner_incarnation) is None:
-            sentence = f"Node {vm.owner}, where {vm.name} is, is not connected: wait until it is."
-            return Declined(409, "node-unreachable", sentence)
-        return Draft(relies=(vm_key(vm.name),))
+        if core_state.agents.living(vm.owner, vm.owner_incarnation) is None:
+            message = f"Node {vm.owner}, where {vm.name} is, is not connected: wait until it is."
+            return Declined(409, "node-unreachable", message)
+        return WriteSet(read_set=(vm_key(vm.name),))
 
-    def answer(self, scene: Scene) -> dict[str, Any]:
-        named = resource_named(scene, self.resource)
+    def answer(self, state: CoreState) -> dict[str, Any]:
+        named = resource_named(state, self.resource)
         node = None if named is None else named[0].owner
         return {"resource": self.resource, "node": node}

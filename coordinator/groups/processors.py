@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from coordinator.requests import Declined
 from coordinator.store.rows import VmRow
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from protocol.names import NodeName, VmSpec
 from protocol.processors import PROCESSORS, Maker, Processor
 
@@ -56,63 +56,63 @@ def likeness(processors: Collection[Processor]) -> Likeness:
     return Likeness.GENERATIONS if len({one.features for one in processors}) > 1 else Likeness.ALIKE
 
 
-def without(scene: Scene, spec: VmSpec) -> set[NodeName]:
+def without(state: CoreState, spec: VmSpec) -> set[NodeName]:
     """The connected nodes on which the VM cannot go on."""
     return {
-        agent.node for agent in scene.agents if not can_go_on(spec.processor, agent.hello.processor)
+        agent.node for agent in state.agents if not can_go_on(spec.processor, agent.hello.processor)
     }
 
 
-def fits(scene: Scene, node: NodeName, vm: VmRow) -> bool:
+def fits(state: CoreState, node: NodeName, vm: VmRow) -> bool:
     """Whether `vm` may start on `node`: what was saved goes on with what it was given."""
-    return vm.spec.saved is None or node not in without(scene, vm.spec)
+    return vm.spec.saved is None or node not in without(state, vm.spec)
 
 
-def check_saved(scene: Scene, vm: VmRow) -> Declined | None:
+def check_saved(state: CoreState, vm: VmRow) -> Declined | None:
     """Why no connected node can go on with the saved state of `vm`, if that is for want of a
     processor; it names one of them.
     """
-    nodes = [agent.node for agent in scene.agents if agent.node in scene.book.nodes]
-    if not nodes or any(fits(scene, node, vm) for node in nodes):
+    nodes = [agent.node for agent in state.agents if agent.node in state.cache.nodes]
+    if not nodes or any(fits(state, node, vm) for node in nodes):
         return None
-    return check(scene, vm.owner if vm.owner in nodes else nodes[0], vm)
+    return check(state, vm.owner if vm.owner in nodes else nodes[0], vm)
 
 
-def _others(scene: Scene, vm: VmRow) -> set[NodeName]:
+def _others(state: CoreState, vm: VmRow) -> set[NodeName]:
     """The connected nodes of the cluster but the VM's own."""
-    return {agent.node for agent in scene.agents} & scene.book.nodes.keys() - {vm.owner}
+    return {agent.node for agent in state.agents} & state.cache.nodes.keys() - {vm.owner}
 
 
-def check(scene: Scene, node: NodeName, vm: VmRow) -> Declined | None:
+def check(state: CoreState, node: NodeName, vm: VmRow) -> Declined | None:
     """Why the VM cannot go on on `node`, as far as its processor is concerned."""
-    agent, given = scene.agents.at(node), vm.spec.processor
+    agent, given = state.agents.at(node), vm.spec.processor
     if agent is None or given is None or can_go_on(given, agent.hello.processor):
         return None
-    host, there = agent.hello.processor, sorted(_others(scene, vm) - without(scene, vm.spec))
+    host, there = agent.hello.processor, sorted(_others(state, vm) - without(state, vm.spec))
     choose = f"choose {' or '.join(there)}, or " if there else ""
     is_saved = vm.spec.saved is not None
     ran = "was saved" if is_saved else "runs"
     anew = "discard its saved state and start it anew" if is_saved else ""
     if given.maker is not host.maker:
-        sentence = (
+        message = (
             f"VM {vm.name} {ran} on a processor by {given.maker.value} and node {node} has one by"
             f" {host.maker.value} (21502): {choose}{anew or 'turn it off and start it there'}."
         )
     else:
-        sentence = (
+        message = (
             f"VM {vm.name} uses {', '.join(lacking(given, host))}, which the processor of node"
             f" {node} lacks (21502): {choose}{anew or 'make it compatible while it is off'}."
         )
-    return Declined(409, "other-processor", sentence)
+    return Declined(409, "other-processor", message)
 
 
-def check_anywhere(scene: Scene, vm: VmRow) -> Declined | None:
+def check_anywhere(state: CoreState, vm: VmRow) -> Declined | None:
     """Why the VM can go on nowhere but where it is, if that is for want of a processor."""
-    others = _others(scene, vm)
-    if not others or others - without(scene, vm.spec):
+    others = _others(state, vm)
+    if not others or others - without(state, vm.spec):
         return None
-    sentence = (
+    message = (
         f"No other node that is connected has a processor with all that VM {vm.name} uses (21502):"
         " start it there anew, or make it compatible while it is off."
     )
-    return Declined(409, "other-processor", sentence)
+    return Declined(409, "other-processor", message)

@@ -11,7 +11,7 @@ from coordinator.groups.transfer_reconciler import TransferWatch
 from coordinator.storage.vm import group_disks
 from coordinator.store.group_rows import MACHINE
 from coordinator.store.rows import VmRow
-from coordinator.txn.context import Desk
+from coordinator.txn.context import CoreContext
 from protocol.messages import (
     DropState,
     FailVm,
@@ -33,47 +33,47 @@ ASK_AGAIN_S = 2.0
 class Tending:
     """Compares rows with reports. It repeats orders, which agents take once, and enters plans."""
 
-    def __init__(self, desk: Desk) -> None:
-        self._desk = desk
+    def __init__(self, context: CoreContext) -> None:
+        self._context = context
         self._starts = Starts()
-        self._watching = Watching(desk.scene)
-        self.transfers = TransferWatch(desk)
+        self._watching = Watching(context.state)
+        self.transfers = TransferWatch(context)
 
     def begin_anew(self) -> None:
         """It leads no more: what it saw is old by the time that it leads again."""
         self._starts = Starts()
-        self._watching = Watching(self._desk.scene)
+        self._watching = Watching(self._context.state)
 
     def all(self) -> None:
         """In the order of their names, which is the order in which they come back."""
-        self._starts.recount(self._desk.scene)
-        for _, row in sorted(self._desk.scene.book.vms.items()):
+        self._starts.recount(self._context.state)
+        for _, row in sorted(self._context.state.cache.vms.items()):
             self.tend(row)
 
     def named(self, vm: VmName) -> None:
-        row = self._desk.scene.book.vms.get(vm)
+        row = self._context.state.cache.vms.get(vm)
         if row is None:
             self._watching.forget(vm)
         else:
             self.tend(row)
 
     def tend(self, row: VmRow) -> None:
-        scene, pen = self._desk.scene, self._desk.pen
+        state, writer = self._context.state, self._context.writer
         if not row.live:
             self._watching.forget(row.name)
             self.transfers.tend(row)
             self._bring_back(row)
             return
-        life = row.owner_incarnation
-        assert life is not None, "a live VM has an owner"
-        if not scene.in_held_view(row.owner, life):
-            pen.put(FailOver(row.name, life))
+        incarnation = row.owner_incarnation
+        assert incarnation is not None, "a live VM has an owner"
+        if not state.in_held_view(row.owner, incarnation):
+            writer.put(FailOver(row.name, incarnation))
             return
-        agent = scene.agents.living(row.owner, life)
-        if agent is None or self._moves(row.name, life):
+        agent = state.agents.living(row.owner, incarnation)
+        if agent is None or self._moves(row.name, incarnation):
             self._watching.forget(row.name)
             return
-        if self._leaves(row) and saving.goes_by_file(row, scene.book.group(row.name)):
+        if self._leaves(row) and saving.goes_by_file(row, state.cache.group(row.name)):
             self._save(agent, row)
         elif self._leaves(row):
             self.stop(agent, row.name, row.epoch)
@@ -81,7 +81,7 @@ class Tending:
         elif (ill := self._watching.ill(row)) is not None:
             self._end(agent, row, ill)
             self._note_stuck(row, agent)
-        elif not agent.has(row.name, row.epoch) and not group_disks.is_ready(scene, row):
+        elif not agent.has(row.name, row.epoch) and not group_disks.is_ready(state, row):
             self._watching.forget(row.name)  # its disks come first
         elif not agent.has(row.name, row.epoch) and self._may_ask(agent, row):
             self._start(agent, row)
@@ -92,19 +92,19 @@ class Tending:
 
     def _bring_back(self, row: VmRow) -> None:
         if row.on and not row.failed:
-            self._desk.pen.put(Give(row.name))
+            self._context.writer.put(Give(row.name))
         elif row.on:
-            group = self._desk.scene.book.groups.get(row.name)
+            group = self._context.state.cache.groups.get(row.name)
             retry_at = None if group is None else group.retry_at
-            if retry_at is not None and self._desk.scene.wall >= retry_at:
-                self._desk.pen.put(Retry(row.name))
+            if retry_at is not None and self._context.state.wall >= retry_at:
+                self._context.writer.put(Retry(row.name))
 
     def _leaves(self, row: VmRow) -> bool:
         """It is to stop where it is: for good, to move, or because its node gives all away."""
         if not row.on:
             return True
-        book = self._desk.scene.book
-        group, node = book.groups.get(row.name), book.nodes.get(row.owner)
+        cache = self._context.state.cache
+        group, node = cache.groups.get(row.name), cache.nodes.get(row.owner)
         return (group is not None and group.move_to is not None) or (
             node is not None and node.stopped
         )
@@ -122,64 +122,64 @@ class Tending:
     def _note_stuck(self, row: VmRow, agent: Agent) -> None:
         stuck = self._watching.check(row, agent, stopping=True)
         if stuck is not None and not isinstance(stuck, Ill):
-            self._desk.pen.put(Deadlocked(row.name, agent.incarnation, stuck.after_s))
+            self._context.writer.put(Deadlocked(row.name, agent.incarnation, stuck.after_s))
 
     def fail(self, vm: VmName, part: str, reason: str) -> None:
         """A resource is to be treated as failed; its owner ends it and says so."""
-        row = self._desk.scene.book.vms.get(vm)
+        row = self._context.state.cache.vms.get(vm)
         if row is not None and row.live and row.owner_incarnation is not None:
             self._watching.fell_ill(row, Ill(row.owner_incarnation, row.epoch, part, reason))
             self.tend(row)
 
     def _end(self, agent: Agent, row: VmRow, ill: Ill) -> None:
-        scene = self._desk.scene
-        self._desk.send(
+        state = self._context.state
+        self._context.send(
             agent,
-            FailVm(self._desk.cluster, scene.term, agent.incarnation, row.name, ill.epoch),
+            FailVm(self._context.cluster, state.term, agent.incarnation, row.name, ill.epoch),
         )
 
     # ---- starting and stopping
 
     def _may_ask(self, agent: Agent, row: VmRow) -> bool:
         epoch, at = agent.asked.get(row.name, (None, 0.0))
-        if epoch == row.epoch and self._desk.scene.now - at < ASK_AGAIN_S:
+        if epoch == row.epoch and self._context.state.now - at < ASK_AGAIN_S:
             return False
         return self._starts.may_begin(row.owner, row.name)
 
     def _start(self, agent: Agent, row: VmRow) -> None:
-        scene = self._desk.scene
-        agent.asked[row.name] = (row.epoch, scene.now)
+        state = self._context.state
+        agent.asked[row.name] = (row.epoch, state.now)
         message = StartVm(
-            self._desk.cluster, scene.term, agent.incarnation, row.name, row.epoch, row.spec
+            self._context.cluster, state.term, agent.incarnation, row.name, row.epoch, row.spec
         )
-        self._desk.send(agent, message)
+        self._context.send(agent, message)
 
     def _save(self, agent: Agent, row: VmRow) -> None:
         """Writing much memory takes long: only its node knows how long is too long."""
-        head = self._desk.cluster, self._desk.scene.term, agent.incarnation
-        self._desk.send(agent, SaveVm(*head, row.name, row.epoch))
+        head = self._context.cluster, self._context.state.term, agent.incarnation
+        self._context.send(agent, SaveVm(*head, row.name, row.epoch))
 
     def _let_go_on(self, agent: Agent, row: VmRow) -> None:
         """Its guest stands on memory that was saved: that is written as used, then it goes on."""
         if row.spec.saved is not None:
-            self._desk.pen.put(GoOn(row.name, agent.incarnation, row.epoch))
+            self._context.writer.put(GoOn(row.name, agent.incarnation, row.epoch))
         elif self._may_ask(agent, row):
             self._start(agent, row)
 
     def goes_on(self, vm: VmName) -> None:
         """It is written that its saved state is used."""
-        row = self._desk.scene.book.vms[vm]
-        agent = self._desk.scene.agents.living(row.owner, row.owner_incarnation)
+        row = self._context.state.cache.vms[vm]
+        agent = self._context.state.agents.living(row.owner, row.owner_incarnation)
         if agent is not None:
             self._start(agent, row)
 
     def discarded(self, vm: VmName) -> None:
         """Its node removes the file; if it cannot now, what is saved next replaces it."""
-        row = self._desk.scene.book.vms[vm]
-        agent = self._desk.scene.agents.at(row.owner)
+        row = self._context.state.cache.vms[vm]
+        agent = self._context.state.agents.at(row.owner)
         if agent is not None and agent.welcomed:
-            head = self._desk.cluster, self._desk.scene.term, agent.incarnation
-            self._desk.send(agent, DropState(*head, row.name, row.spec))
+            head = self._context.cluster, self._context.state.term, agent.incarnation
+            self._context.send(agent, DropState(*head, row.name, row.spec))
 
     def _start_next(self, agent: Agent, vm: VmName) -> None:
         """`vm` is not in flight any more on its node."""
@@ -188,44 +188,47 @@ class Tending:
             self.named(after)
 
     def stop(self, agent: Agent, vm: VmName, epoch: Epoch) -> None:
-        message = StopVm(self._desk.cluster, self._desk.scene.term, agent.incarnation, vm, epoch)
-        self._desk.send(agent, message)
+        message = StopVm(
+            self._context.cluster, self._context.state.term, agent.incarnation, vm, epoch
+        )
+        self._context.send(agent, message)
 
     def settled(self, vm: VmName) -> None:
         """An attempt has closed: its VM's owner has it, though its newest report may be older."""
-        scene = self._desk.scene
-        row = scene.book.vms.get(vm)
+        state = self._context.state
+        row = state.cache.vms.get(vm)
         if row is None:
             return
-        owner = scene.agents.living(row.owner, row.owner_incarnation)
+        owner = state.agents.living(row.owner, row.owner_incarnation)
         if owner is not None:
-            owner.asked[vm] = (row.epoch, scene.now)
+            owner.asked[vm] = (row.epoch, state.now)
 
-    def _moves(self, vm: VmName, life: Incarnation) -> bool:
+    def _moves(self, vm: VmName, incarnation: Incarnation) -> bool:
         """An attempt that this life takes part in decides what becomes of the VM there."""
         return any(
-            attempt.vm == vm and life in (attempt.source_incarnation, attempt.target_incarnation)
-            for attempt in self._desk.scene.book.unclosed.values()
+            attempt.vm == vm
+            and incarnation in (attempt.source_incarnation, attempt.target_incarnation)
+            for attempt in self._context.state.cache.unclosed.values()
         )
 
     # ---- what agents say
 
     def reported(self, agent: Agent, report: VmReport) -> None:
         """An agent has this VM: stop what is not its own any more."""
-        row = self._desk.scene.book.vms.get(report.vm)
+        row = self._context.state.cache.vms.get(report.vm)
         if row is not None and row.live and row.owner_incarnation == agent.incarnation:
             if report.epoch > row.epoch:
-                self._desk.pen.put(RaiseEpoch(row.name, report.epoch))
+                self._context.writer.put(RaiseEpoch(row.name, report.epoch))
             return
         if self._moves(report.vm, agent.incarnation):
             return
         if row is not None and report.epoch > row.epoch:
-            self._desk.pen.put(RaiseEpoch(row.name, report.epoch))
+            self._context.writer.put(RaiseEpoch(row.name, report.epoch))
         self.stop(agent, report.vm, report.epoch)
 
     def started(self, agent: Agent, said: VmStarted) -> bool:
         """Whether this is news: the VM came online where and as it should."""
-        row = self._desk.scene.book.vms.get(said.vm)
+        row = self._context.state.cache.vms.get(said.vm)
         if row is None or row.owner_incarnation != agent.incarnation or row.epoch != said.epoch:
             return False
         known = agent.online.get(said.vm) == said.epoch
@@ -234,11 +237,11 @@ class Tending:
         return not known and said.vm in agent.asked
 
     def restored(self, agent: Agent, said: VmRestored) -> None:
-        self._desk.pen.put(GoOn(said.vm, agent.incarnation, said.epoch), urgent=True)
+        self._context.writer.put(GoOn(said.vm, agent.incarnation, said.epoch), urgent=True)
         self._start_next(agent, said.vm)
 
     def not_saved(self, agent: Agent, said: VmNotSaved) -> None:
-        self._desk.pen.put(NotSaved(said.vm, agent.incarnation, said.epoch, said.reason))
+        self._context.writer.put(NotSaved(said.vm, agent.incarnation, said.epoch, said.reason))
 
     def stopped(self, agent: Agent, said: VmStopped) -> None:
         report = agent.vms.get(said.vm)
@@ -249,5 +252,5 @@ class Tending:
         if ill is not None:
             part, reason = ill.part, ill.reason
         stopped = TakeStopped(said.vm, agent.incarnation, said.epoch, reason, part, said.saved)
-        self._desk.pen.put(stopped)
+        self._context.writer.put(stopped)
         self._start_next(agent, said.vm)

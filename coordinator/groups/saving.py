@@ -16,8 +16,8 @@ from coordinator.requests import Declined
 from coordinator.store.group_properties import OfflineAction
 from coordinator.store.group_rows import GroupRow
 from coordinator.store.rows import VIEW, VmRow, vm_key
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, InternalPlan, RequestPlan
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
 from protocol.names import Epoch, Incarnation, VmName
 
 
@@ -38,30 +38,33 @@ class Save(RequestPlan):
     request: RequestId
     vm: VmName
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        vm = scene.book.vms.get(self.vm)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = core_state.cache.vms.get(self.vm)
         if vm is None:
-            return preconditions.unknown_vm(scene, self.vm)
-        if refusal := _check_runs(scene, vm):
+            return preconditions.unknown_vm(core_state, self.vm)
+        if refusal := _check_runs(core_state, vm):
             return refusal
         row = replace(vm, on=False, waiting="", saves=True)
-        group = replace(wished(scene.book.group(vm.name)), move_to=None, retry_at=None)
-        note = entries.being_saved(vm.name, vm.owner, vm.epoch)
-        return Draft(puts=((vm_key(vm.name), row.data()), *group_puts(scene, group)), notes=(note,))
+        group = replace(wished(core_state.cache.group(vm.name)), move_to=None, retry_at=None)
+        log_entry = entries.being_saved(vm.name, vm.owner, vm.epoch)
+        return WriteSet(
+            puts=((vm_key(vm.name), row.data()), *group_puts(core_state, group)),
+            log_entries=(log_entry,),
+        )
 
 
-def _check_runs(scene: Scene, vm: VmRow) -> Declined | None:
+def _check_runs(state: CoreState, vm: VmRow) -> Declined | None:
     if not (vm.on and vm.live) or vm.failed:
-        sentence = f"VM {vm.name} does not run, so there is no memory to save: start it first."
-        return Declined(409, "vm-off", sentence)
+        message = f"VM {vm.name} does not run, so there is no memory to save: start it first."
+        return Declined(409, "vm-off", message)
     if refusal := preconditions.check_at_rest(vm) or preconditions.check_files_rest(vm):
         return refusal
-    owner = scene.agents.living(vm.owner, vm.owner_incarnation)
+    owner = state.agents.living(vm.owner, vm.owner_incarnation)
     if owner is None:
         return preconditions.source_away(vm)
     if not owner.online_at(vm.name, vm.epoch):
-        sentence = f"VM {vm.name} is not online yet: wait until it is before you save it."
-        return Declined(409, "vm-pending", sentence)
+        message = f"VM {vm.name} is not online yet: wait until it is before you save it."
+        return Declined(409, "vm-pending", message)
     return None
 
 
@@ -72,15 +75,15 @@ class TakeOffline(RequestPlan):
     request: RequestId
     vm: VmName
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        vm = scene.book.vms.get(self.vm)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = core_state.cache.vms.get(self.vm)
         if (
             vm is not None
-            and goes_by_file(vm, scene.book.group(vm.name))
-            and _check_runs(scene, vm) is None
+            and goes_by_file(vm, core_state.cache.group(vm.name))
+            and _check_runs(core_state, vm) is None
         ):
-            return Save(self.request, self.vm).draft(scene)
-        return TurnOff(self.request, self.vm).draft(scene)
+            return Save(self.request, self.vm).prepare(core_state)
+        return TurnOff(self.request, self.vm).prepare(core_state)
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,16 +98,19 @@ class NotSaved(InternalPlan):
     epoch: Epoch
     reason: str
 
-    def draft(self, scene: Scene) -> Draft | None:
-        vm = scene.book.vms.get(self.vm)
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        vm = core_state.cache.vms.get(self.vm)
         if vm is None or not _is_at(vm, self.incarnation, self.epoch) or vm.saves is False:
             return None
-        group, node = scene.book.group(vm.name), scene.book.nodes.get(vm.owner)
+        group, node = core_state.cache.group(vm.name), core_state.cache.nodes.get(vm.owner)
         stays = node is None or not node.stopped
         row = replace(vm, on=True, saves=None) if stays else replace(vm, saves=False)
-        note = entries.not_saved(vm.name, vm.owner, vm.epoch, self.reason, stays)
-        puts = ((vm_key(vm.name), row.data()), *group_puts(scene, replace(group, move_to=None)))
-        return Draft(puts=puts, notes=(note,))
+        log_entry = entries.not_saved(vm.name, vm.owner, vm.epoch, self.reason, stays)
+        puts = (
+            (vm_key(vm.name), row.data()),
+            *group_puts(core_state, replace(group, move_to=None)),
+        )
+        return WriteSet(puts=puts, log_entries=(log_entry,))
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,15 +121,17 @@ class GoOn(InternalPlan):
     incarnation: Incarnation
     epoch: Epoch
 
-    def draft(self, scene: Scene) -> Draft | None:
-        vm = scene.book.vms.get(self.vm)
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        vm = core_state.cache.vms.get(self.vm)
         if vm is None or vm.spec.saved is None or not _is_at(vm, self.incarnation, self.epoch):
             return None
-        if not vm.on or not scene.in_held_view(vm.owner, self.incarnation):
+        if not vm.on or not core_state.in_held_view(vm.owner, self.incarnation):
             return None  # it is stopped as it stands, and the file still counts
         row = replace(vm, spec=replace(vm.spec, saved=None))
-        note = entries.goes_on(vm.name, vm.owner, vm.epoch)
-        return Draft(relies=(VIEW,), puts=((vm_key(vm.name), row.data()),), notes=(note,))
+        log_entry = entries.goes_on(vm.name, vm.owner, vm.epoch)
+        return WriteSet(
+            read_set=(VIEW,), puts=((vm_key(vm.name), row.data()),), log_entries=(log_entry,)
+        )
 
 
 def _is_at(vm: VmRow, incarnation: Incarnation, epoch: Epoch) -> bool:
@@ -137,18 +145,18 @@ class Discard(RequestPlan):
     request: RequestId
     vm: VmName
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        vm = scene.book.vms.get(self.vm)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = core_state.cache.vms.get(self.vm)
         if vm is None:
-            return preconditions.unknown_vm(scene, self.vm)
+            return preconditions.unknown_vm(core_state, self.vm)
         if vm.spec.saved is None:
-            sentence = f"VM {vm.name} has no saved state: there is nothing to discard."
-            return Declined(409, "not-saved", sentence)
+            message = f"VM {vm.name} has no saved state: there is nothing to discard."
+            return Declined(409, "not-saved", message)
         if vm.live or (vm.on and not vm.failed):
-            sentence = f"VM {vm.name} is going on with its saved state: stop it first."
-            return Declined(409, "vm-on", sentence)
+            message = f"VM {vm.name} is going on with its saved state: stop it first."
+            return Declined(409, "vm-on", message)
         if refusal := preconditions.check_not_copied(vm):
             return refusal
         row = replace(vm, spec=replace(vm.spec, saved=None), on=False, failed="", waiting="")
-        note = entries.discarded(vm.name, vm.owner)
-        return Draft(puts=((vm_key(vm.name), row.data()),), notes=(note,))
+        log_entry = entries.discarded(vm.name, vm.owner)
+        return WriteSet(puts=((vm_key(vm.name), row.data()),), log_entries=(log_entry,))

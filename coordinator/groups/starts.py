@@ -2,7 +2,7 @@
 
 from coordinator.connectivity.agents import Agent
 from coordinator.store.rows import VmRow
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from protocol.names import Hold, NodeName, VmName
 
 IN_FLIGHT_MAX = 32
@@ -26,13 +26,13 @@ class Starts:
         self._flying: dict[NodeName, set[VmName]] = {}
         self._queues: dict[NodeName, dict[VmName, None]] = {}
 
-    def recount(self, scene: Scene) -> None:
+    def recount(self, state: CoreState) -> None:
         """From the rows and reports, so that whatever was missed is right again."""
         self._flying.clear()
-        for row in scene.book.vms.values():
+        for row in state.cache.vms.values():
             if not (row.live and row.on):
                 continue
-            agent = scene.agents.living(row.owner, row.owner_incarnation)
+            agent = state.agents.living(row.owner, row.owner_incarnation)
             if agent is not None and is_starting(agent, row):
                 self._flying.setdefault(row.owner, set()).add(row.name)
 

@@ -3,7 +3,7 @@
 from dataclasses import dataclass, replace
 
 from coordinator.eventlog import entries
-from coordinator.eventlog.entries import Note
+from coordinator.eventlog.entries import LogEntry
 from coordinator.groups.ownership import (
     Puts,
     cleaning_up,
@@ -17,8 +17,8 @@ from coordinator.groups.restarting import Remedy, forgiven, judge
 from coordinator.storage.vm import requirements
 from coordinator.store.group_rows import CONFIGURATION, MACHINE, GroupRow
 from coordinator.store.rows import VIEW, VmRow, vm_key
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, InternalPlan
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import InternalPlan, WriteSet
 from protocol.names import Epoch, Incarnation, NodeName, SavedState, VmName
 
 KINDS = {
@@ -41,17 +41,17 @@ class TakeStopped(InternalPlan):
     part: str = MACHINE
     saved: bool = False
 
-    def draft(self, scene: Scene) -> Draft | None:
-        vm = scene.book.vms.get(self.vm)
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        vm = core_state.cache.vms.get(self.vm)
         if vm is None or not vm.live or vm.owner_incarnation != self.incarnation:
             return None
         if self.epoch < vm.epoch:
             # An answer to a stop that was ordered before this start: the VM may run there now.
             return None
-        row, puts, notes = released(scene, vm, "the VM stopped on the source")
-        group = scene.book.group(vm.name)
+        row, puts, log_entries = released(core_state, vm, "the VM stopped on the source")
+        group = core_state.cache.group(vm.name)
         if vm.on and self.reason and group.move_to is None:
-            row, more_puts, more_notes = self._failed(scene, row, group)
+            row, more_puts, more_notes = self._failed(core_state, row, group)
         else:
             # With a wish to run it is on the move, or its node gives its groups away, or it was
             # started anew before the stop was answered.
@@ -64,45 +64,51 @@ class TakeStopped(InternalPlan):
         elif vm.saves and vm.spec.saved is None:
             more_notes.append(entries.save_cut(vm.name, vm.owner, vm.epoch, self.reason))
         puts += more_puts
-        notes += more_notes
+        log_entries += more_notes
         puts.append((vm_key(vm.name), row.data()))
-        relied = (VIEW, *requirements.keys_for(scene, vm.spec))
-        return Draft(relies=relied, puts=tuple(puts), notes=tuple(notes))
+        relied = (VIEW, *requirements.keys_for(core_state, vm.spec))
+        return WriteSet(read_set=relied, puts=tuple(puts), log_entries=tuple(log_entries))
 
-    def _failed(self, scene: Scene, vm: VmRow, group: GroupRow) -> tuple[VmRow, Puts, list[Note]]:
+    def _failed(
+        self, state: CoreState, vm: VmRow, group: GroupRow
+    ) -> tuple[VmRow, Puts, list[LogEntry]]:
         kind = KINDS[self.part]
-        notes = [entries.resource_failed(vm.name, vm.owner, vm.epoch, self.reason, kind)]
-        cleaning, size = cleaning_up(scene, vm.name), vm.spec.memory_bytes
-        other = next_node(scene, size, group, vm.owner, cleaning)
-        verdict = judge(group, self.part, other is not None, len(scene.book.nodes), scene.wall)
+        log_entries = [entries.resource_failed(vm.name, vm.owner, vm.epoch, self.reason, kind)]
+        cleaning, size = cleaning_up(state, vm.name), vm.spec.memory_bytes
+        other = next_node(state, size, group, vm.owner, cleaning)
+        verdict = judge(group, self.part, other is not None, len(state.cache.nodes), state.wall)
         match verdict.remedy:
             case Remedy.STAY_FAILED:
-                notes.append(entries.group_failed(vm.name, vm.owner, verdict.why))
-                return replace(vm, failed=self.reason), group_puts(scene, verdict.group), notes
+                log_entries.append(entries.group_failed(vm.name, vm.owner, verdict.why))
+                return (
+                    replace(vm, failed=self.reason),
+                    group_puts(state, verdict.group),
+                    log_entries,
+                )
             case Remedy.FAIL_OVER:
                 assert other is not None
-                notes.append(entries.group_failing_over(vm.name, vm.owner, other))
+                log_entries.append(entries.group_failing_over(vm.name, vm.owner, other))
                 # Given in a transaction of its own, once it is written that nobody has it.
-                return vm, group_puts(scene, replace(verdict.group, move_to=other)), notes
-            case Remedy.RESTART if vm.owner in cleaning or not _may_restart(scene, vm):
-                return vm, group_puts(scene, verdict.group), notes
+                return vm, group_puts(state, replace(verdict.group, move_to=other)), log_entries
+            case Remedy.RESTART if vm.owner in cleaning or not _may_restart(state, vm):
+                return vm, group_puts(state, verdict.group), log_entries
             case Remedy.RESTART:
-                row = given(scene, vm, vm.owner)
-                notes.append(entries.group_coming_online(vm.name, vm.owner, row.epoch))
-                return row, group_puts(scene, seated(scene, verdict.group)), notes
+                row = given(state, vm, vm.owner)
+                log_entries.append(entries.group_coming_online(vm.name, vm.owner, row.epoch))
+                return row, group_puts(state, seated(state, verdict.group)), log_entries
 
 
-def _may_restart(scene: Scene, vm: VmRow) -> bool:
+def _may_restart(state: CoreState, vm: VmRow) -> bool:
     """In place: its node need not accept other groups (it may be paused), but must stay."""
-    node, agent = scene.book.nodes.get(vm.owner), scene.agents.at(vm.owner)
+    node, agent = state.cache.nodes.get(vm.owner), state.agents.at(vm.owner)
     return (
         node is not None
         and not node.stopped
         and agent is not None
         and agent.welcomed
-        and scene.may_own(vm.owner, agent.incarnation)
-        and scene.book.group(vm.name).may_be_on(vm.owner)
-        and requirements.may_run(scene, vm.owner, vm.spec)
+        and state.may_own(vm.owner, agent.incarnation)
+        and state.cache.group(vm.name).may_be_on(vm.owner)
+        and requirements.may_run(state, vm.owner, vm.spec)
     )
 
 
@@ -112,16 +118,16 @@ class Retry(InternalPlan):
 
     vm: VmName
 
-    def draft(self, scene: Scene) -> Draft | None:
-        vm, group = scene.book.vms.get(self.vm), scene.book.group(self.vm)
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        vm, group = core_state.cache.vms.get(self.vm), core_state.cache.group(self.vm)
         if vm is None or not vm.on or not vm.failed or vm.live:
             return None
-        if group.retry_at is None or scene.wall < group.retry_at:
+        if group.retry_at is None or core_state.wall < group.retry_at:
             return None
         row = replace(vm, failed="")
-        return Draft(
-            puts=((vm_key(vm.name), row.data()), *group_puts(scene, forgiven(group))),
-            notes=(entries.group_retried(vm.name, vm.owner),),
+        return WriteSet(
+            puts=((vm_key(vm.name), row.data()), *group_puts(core_state, forgiven(group))),
+            log_entries=(entries.group_retried(vm.name, vm.owner),),
         )
 
 
@@ -136,8 +142,8 @@ class Deadlocked(InternalPlan):
     incarnation: Incarnation
     after_s: float
 
-    def draft(self, scene: Scene) -> Draft | None:
-        vm = scene.book.vms.get(self.vm)
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        vm = core_state.cache.vms.get(self.vm)
         if vm is None or not vm.live or vm.owner_incarnation != self.incarnation:
             return None
         reason = (
@@ -147,5 +153,5 @@ class Deadlocked(InternalPlan):
         if vm.waiting == reason:
             return None
         row = replace(vm, waiting=reason)
-        notes = entries.resource_deadlocked(vm.name, vm.owner, vm.epoch, reason)
-        return Draft(puts=((vm_key(vm.name), row.data()),), notes=notes)
+        log_entries = entries.resource_deadlocked(vm.name, vm.owner, vm.epoch, reason)
+        return WriteSet(puts=((vm_key(vm.name), row.data()),), log_entries=log_entries)

@@ -4,43 +4,43 @@ from coordinator.connectivity.agents import Agent
 from coordinator.groups.transfers import EndTransfer
 from coordinator.storage.disks.node_sync import Pace
 from coordinator.store.rows import VmRow
-from coordinator.txn.context import Desk
+from coordinator.txn.context import CoreContext
 from protocol.messages import CancelTransfer, TransferFiles, TransferProgress, TransferReport
 
 
 class TransferWatch:
     """What it remembers is only what it has said, and how far copies are."""
 
-    def __init__(self, desk: Desk) -> None:
-        self._desk = desk
+    def __init__(self, context: CoreContext) -> None:
+        self._context = context
         self._pace = Pace()
 
     def tend(self, vm: VmRow) -> None:
-        scene, transfer = self._desk.scene, vm.transfer
+        state, transfer = self._context.state, vm.transfer
         if transfer is None or not transfer.is_open:
             return
-        if not scene.in_held_view(transfer.node, transfer.incarnation):
+        if not state.in_held_view(transfer.node, transfer.incarnation):
             reason = f"node {transfer.node}, which copied its files, was removed from the cluster"
-            self._desk.pen.put(EndTransfer(vm.name, transfer.number, reason))
+            self._context.writer.put(EndTransfer(vm.name, transfer.number, reason))
             return
-        agent = scene.agents.living(transfer.node, transfer.incarnation)
+        agent = state.agents.living(transfer.node, transfer.incarnation)
         if agent is None:
             return
-        head = self._desk.cluster, scene.term, agent.incarnation, vm.name, vm.epoch
+        head = self._context.cluster, state.term, agent.incarnation, vm.name, vm.epoch
         order = TransferFiles(*head, transfer.number, vm.spec, transfer.folder, transfer.inwards)
-        if self._pace.may_say((agent.link, vm.name), order, scene.now):
-            self._desk.send(agent, order)
+        if self._pace.may_say((agent.link, vm.name), order, state.now):
+            self._context.send(agent, order)
 
     def told(self, agent: Agent, said: TransferReport) -> None:
-        vm = self._desk.scene.book.vms.get(said.vm)
+        vm = self._context.state.cache.vms.get(said.vm)
         transfer = None if vm is None else vm.transfer
         is_known = transfer is not None and transfer.is_open and transfer.number == said.transfer
         if transfer is None or not is_known or transfer.incarnation != agent.incarnation:
-            head = self._desk.cluster, self._desk.scene.term, agent.incarnation
+            head = self._context.cluster, self._context.state.term, agent.incarnation
             if isinstance(said, TransferProgress):
-                self._desk.send(agent, CancelTransfer(*head, said.vm, said.transfer))
+                self._context.send(agent, CancelTransfer(*head, said.vm, said.transfer))
         elif isinstance(said, TransferProgress):
             copied = said.transfer, said.copied_bytes, said.total_bytes
-            self._desk.scene.transferred[said.vm] = copied
+            self._context.state.transferred[said.vm] = copied
         else:
-            self._desk.pen.put(EndTransfer(said.vm, said.transfer, said.reason))
+            self._context.writer.put(EndTransfer(said.vm, said.transfer, said.reason))

@@ -17,32 +17,32 @@ from coordinator.store.group_rows import group_key
 from coordinator.store.rows import VmRow, vm_key
 from coordinator.store.tombstones import DeletedRow, deleted_key
 from coordinator.store.transfer_rows import Transfer
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, RequestPlan
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import RequestPlan, WriteSet
 from protocol.names import Epoch, NodeName, Outcome, SavedState, VmName
 from protocol.processors import PROCESSORS
 
 
-def _copier(scene: Scene, vm: VmRow) -> Agent | Declined:
+def _copier(state: CoreState, vm: VmRow) -> Agent | Declined:
     """The node that has the VM if it can, else any that reaches its files."""
-    only = requirements.only_node(scene, vm)
-    for node in (vm.owner, *sorted(scene.book.nodes)):
-        agent = scene.agents.at(node)
+    only = requirements.only_node(state, vm)
+    for node in (vm.owner, *sorted(state.cache.nodes)):
+        agent = state.agents.at(node)
         if agent is None or not agent.welcomed or only not in (None, node):
             continue
-        if not vm.spec.volumes or requirements.is_reached(scene, node, vm.spec):
+        if not vm.spec.volumes or requirements.is_reached(state, node, vm.spec):
             return agent
-    sentence = f"No node that is connected reaches the files of VM {vm.name}: wait until one does."
-    return Declined(409, "volume-not-reached", sentence)
+    message = f"No node that is connected reaches the files of VM {vm.name}: wait until one does."
+    return Declined(409, "volume-not-reached", message)
 
 
-def _number(scene: Scene) -> int:
+def _number(state: CoreState) -> int:
     """That of its first event: never used before, not even for another VM of the same name."""
-    return scene.book.counter.events + 1
+    return state.cache.counter.events + 1
 
 
-def _answer(scene: Scene, vm: VmName) -> dict[str, Any]:
-    row = scene.book.vms.get(vm)
+def _answer(state: CoreState, vm: VmName) -> dict[str, Any]:
+    row = state.cache.vms.get(vm)
     return {"vm": vm, "transfer": 0 if row is None or row.transfer is None else row.transfer.number}
 
 
@@ -54,25 +54,32 @@ class Export(RequestPlan):
     vm: VmName
     folder: str
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        vm = scene.book.vms.get(self.vm)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = core_state.cache.vms.get(self.vm)
         if vm is None:
-            return preconditions.unknown_vm(scene, self.vm)
+            return preconditions.unknown_vm(core_state, self.vm)
         if vm.live or (vm.on and not vm.failed):
-            sentence = f"VM {vm.name} is not off: save it or stop it, then export it."
-            return Declined(409, "vm-on", sentence)
+            message = f"VM {vm.name} is not off: save it or stop it, then export it."
+            return Declined(409, "vm-on", message)
         if refusal := preconditions.check_at_rest(vm):
             return refusal
-        agent = _copier(scene, vm)
+        agent = _copier(core_state, vm)
         if isinstance(agent, Declined):
             return agent
-        words = _number(scene), self.folder, False, agent.node, agent.incarnation, scene.wall
-        note = entries.transfer_begun(vm.name, agent.node, self.folder, False)
+        words = (
+            _number(core_state),
+            self.folder,
+            False,
+            agent.node,
+            agent.incarnation,
+            core_state.wall,
+        )
+        log_entry = entries.transfer_begun(vm.name, agent.node, self.folder, False)
         row = replace(vm, on=False, transfer=Transfer(*words))
-        return Draft(puts=((vm_key(vm.name), row.data()),), notes=(note,))
+        return WriteSet(puts=((vm_key(vm.name), row.data()),), log_entries=(log_entry,))
 
-    def answer(self, scene: Scene) -> dict[str, Any]:
-        return _answer(scene, self.vm)
+    def answer(self, state: CoreState) -> dict[str, Any]:
+        return _answer(state, self.vm)
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,21 +92,28 @@ class Import(RequestPlan):
     processor: str = ""
     saved: Epoch | None = None
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        draft = Create(self.request, replace(self.body, start=False)).draft(scene)
-        if isinstance(draft, Declined):
-            return draft
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        write_set = Create(self.request, replace(self.body, start=False)).prepare(core_state)
+        if isinstance(write_set, Declined):
+            return write_set
         key = vm_key(self.body.vm)
-        made = VmRow.read(dict(draft.puts)[key])
+        made = VmRow.read(dict(write_set.puts)[key])
         row = self._with_memory(made)
-        agent = _copier(scene, row)
+        agent = _copier(core_state, row)
         if isinstance(agent, Declined):
             return agent
-        words = _number(scene), self.folder, True, agent.node, agent.incarnation, scene.wall
+        words = (
+            _number(core_state),
+            self.folder,
+            True,
+            agent.node,
+            agent.incarnation,
+            core_state.wall,
+        )
         row = replace(row, owner=agent.node, transfer=Transfer(*words))
-        puts = tuple((k, row.data() if k == key else value) for k, value in draft.puts)
-        note = entries.transfer_begun(row.name, agent.node, self.folder, True)
-        return replace(draft, puts=puts, notes=(*draft.notes, note))
+        puts = tuple((k, row.data() if k == key else value) for k, value in write_set.puts)
+        log_entry = entries.transfer_begun(row.name, agent.node, self.folder, True)
+        return replace(write_set, puts=puts, log_entries=(*write_set.log_entries, log_entry))
 
     def _with_memory(self, row: VmRow) -> VmRow:
         """What was saved goes on with the processor that it had."""
@@ -110,8 +124,8 @@ class Import(RequestPlan):
         node = NodeName("") if spec.home else row.owner
         return replace(row, spec=replace(spec, saved=SavedState(self.saved, node)))
 
-    def answer(self, scene: Scene) -> dict[str, Any]:
-        return _answer(scene, self.body.vm)
+    def answer(self, state: CoreState) -> dict[str, Any]:
+        return _answer(state, self.body.vm)
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,8 +140,8 @@ class EndTransfer(RequestPlan):
     cancelled: bool = False
     request: RequestId | None = None
 
-    def draft(self, scene: Scene) -> Draft | Declined | None:
-        vm = scene.book.vms.get(self.vm)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined | None:
+        vm = core_state.cache.vms.get(self.vm)
         transfer = None if vm is None else vm.transfer
         if vm is None or transfer is None or not transfer.is_open:
             return None if self.request is None else self._too_late()
@@ -138,22 +152,22 @@ class EndTransfer(RequestPlan):
             transfer,
             outcome=done if self.reason else Outcome.COMPLETED,
             reason=self.reason,
-            ended_at=scene.wall,
+            ended_at=core_state.wall,
         )
-        note = entries.transfer_ended(
+        log_entry = entries.transfer_ended(
             vm.name, transfer.node, transfer.folder, transfer.inwards, self.reason
         )
         if transfer.inwards and self.reason:
-            left = DeletedRow(vm.name, vm.epoch, delete_cleanup.disks_of(scene, vm.spec))
+            left = DeletedRow(vm.name, vm.epoch, delete_cleanup.disks_of(core_state, vm.spec))
             puts = ((deleted_key(vm.name), left.data()),)
-            group = (group_key(vm.name),) if vm.name in scene.book.groups else ()
-            return Draft(puts=puts, deletes=(vm_key(vm.name), *group), notes=(note,))
+            group = (group_key(vm.name),) if vm.name in core_state.cache.groups else ()
+            return WriteSet(puts=puts, deletes=(vm_key(vm.name), *group), log_entries=(log_entry,))
         puts = ((vm_key(vm.name), replace(vm, transfer=ended).data()),)
-        return Draft(puts=puts, notes=(note,))
+        return WriteSet(puts=puts, log_entries=(log_entry,))
 
     def _too_late(self) -> Declined:
-        sentence = f"VM {self.vm} is neither exported nor imported now: there is nothing to cancel."
-        return Declined(409, "no-transfer", sentence)
+        message = f"VM {self.vm} is neither exported nor imported now: there is nothing to cancel."
+        return Declined(409, "no-transfer", message)
 
-    def answer(self, scene: Scene) -> dict[str, Any]:
-        return _answer(scene, self.vm)
+    def answer(self, state: CoreState) -> dict[str, Any]:
+        return _answer(state, self.vm)

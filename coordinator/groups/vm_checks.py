@@ -9,10 +9,10 @@ from coordinator.preconditions import (
 )
 from coordinator.requests import CreateVm, Declined
 from coordinator.storage.vm import files
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from protocol.names import PAGE_BYTES, NodeName, NodeState, VmName, VmSpec
 from protocol.units import exact_size
-from protocol.workload import why_no_disk
+from protocol.workload import check_workload_disks
 
 NAME_PATTERN = re.compile(r"[A-Za-z0-9]([A-Za-z0-9_.-]{0,62}[A-Za-z0-9])?")
 """Never `.` or `..`, which stand for something else in every path and URL."""
@@ -21,88 +21,88 @@ NAME_PATTERN = re.compile(r"[A-Za-z0-9]([A-Za-z0-9_.-]{0,62}[A-Za-z0-9])?")
 def check_vm_name(vm: VmName) -> Declined | None:
     if NAME_PATTERN.fullmatch(vm):
         return None
-    sentence = (
+    message = (
         f"{vm!r} is no name for a VM: use 1 to 64 letters, digits, hyphens, underscores and dots,"
         " with a letter or a digit at either end."
     )
-    return Declined(422, "bad-name", sentence)
+    return Declined(422, "bad-name", message)
 
 
-def check_spec(scene: Scene, spec: VmSpec) -> Declined | None:
+def check_spec(state: CoreState, spec: VmSpec) -> Declined | None:
     """Whether any node of this cluster could ever hold it."""
     size = spec.memory_bytes
     if size <= 0:
-        sentence = f"A VM cannot have {size} bytes of memory: give it at least {PAGE_BYTES}."
-        return Declined(422, "bad-memory", sentence)
+        message = f"A VM cannot have {size} bytes of memory: give it at least {PAGE_BYTES}."
+        return Declined(422, "bad-memory", message)
     if size % PAGE_BYTES:
         below, above = size // PAGE_BYTES * PAGE_BYTES, -(-size // PAGE_BYTES) * PAGE_BYTES
         fitting = f"{below} or {above}" if below else f"{above}"
-        sentence = (
+        message = (
             f"{size} bytes of memory are no multiple of the page of {PAGE_BYTES} bytes:"
             f" {fitting} would be."
         )
-        return Declined(422, "bad-memory", sentence)
-    largest = max((node_memory_bytes(scene, node) for node in scene.book.nodes), default=0)
+        return Declined(422, "bad-memory", message)
+    largest = max((node_memory_bytes(state, node) for node in state.cache.nodes), default=0)
     if size > largest:
-        sentence = (
+        message = (
             f"No node has {exact_size(size)} of memory; the largest has {exact_size(largest)}:"
             " ask for no more than that."
         )
-        return Declined(422, "too-large", sentence)
+        return Declined(422, "too-large", message)
     work = spec.workload
     if work.rate_bytes_per_s < 0 or not 0 <= work.set_bytes <= size:
-        sentence = (
+        message = (
             f"The working set of {work.set_bytes} bytes at {work.rate_bytes_per_s} bytes/s does not"
             f" fit a VM of {size} bytes: the set is 0 to {size} bytes, the rate 0 or more."
         )
-        return Declined(422, "bad-workload", sentence)
-    if wrong := why_no_disk(work, tuple(disk.size_bytes for disk in spec.disks)):
+        return Declined(422, "bad-workload", message)
+    if wrong := check_workload_disks(work, tuple(disk.size_bytes for disk in spec.disks)):
         return Declined(422, "no-disk", wrong)
     return None
 
 
-def node_for_new_vm(scene: Scene, body: CreateVm) -> NodeName | Declined:
+def node_for_new_vm(state: CoreState, body: CreateVm) -> NodeName | Declined:
     """The node that the operator named or that placement finds."""
     size = body.spec.memory_bytes
-    if refusal := files.check_volumes(scene, body.vm, body.spec, body.start):
+    if refusal := files.check_volumes(state, body.vm, body.spec, body.start):
         return refusal
     if body.node is None:
-        away = files.without_volumes(scene, body.spec) | switches.without(scene, body.spec)
-        refusal = switches.check_anywhere(scene, body.vm, body.spec)
-        return best_node(scene, size, away) or refusal or no_room(scene, size)
-    if refusal := check_receiving(scene, body.node):
+        away = files.without_volumes(state, body.spec) | switches.without(state, body.spec)
+        refusal = switches.check_anywhere(state, body.vm, body.spec)
+        return best_node(state, size, away) or refusal or no_room(state, size)
+    if refusal := check_receiving(state, body.node):
         return refusal
-    if refusal := switches.check(scene, body.node, body.vm, body.spec):
+    if refusal := switches.check(state, body.node, body.vm, body.spec):
         return refusal
-    if body.start and (refusal := files.check_reached(scene, body.node, body.spec)):
+    if body.start and (refusal := files.check_reached(state, body.node, body.spec)):
         return refusal
-    return body.node if free_bytes(scene, body.node) >= size else too_little(scene, body.node, size)
+    return body.node if free_bytes(state, body.node) >= size else too_little(state, body.node, size)
 
 
-def check_receiving(scene: Scene, node: NodeName) -> Declined | None:
+def check_receiving(core_state: CoreState, node: NodeName) -> Declined | None:
     """Why `node` cannot be given a VM now."""
-    if node not in scene.book.nodes:
-        return unknown_node(scene, node)
-    state = scene.node_state(node)
+    if node not in core_state.cache.nodes:
+        return unknown_node(core_state, node)
+    state = core_state.node_state(node)
     if state is not NodeState.UP:
         remedy = "resume it first" if state is NodeState.PAUSED else "wait until it is Up"
-        sentence = f"Node {node} is {state.value} and accepts no VMs: {remedy}, or choose another."
-        return Declined(409, f"node-{state.value.lower()}", sentence)
-    if not accepts_groups(scene, node):
-        sentence = f"Node {node} is not connected to the coordinator: wait, or choose another."
-        return Declined(409, "node-unreachable", sentence)
+        message = f"Node {node} is {state.value} and accepts no VMs: {remedy}, or choose another."
+        return Declined(409, f"node-{state.value.lower()}", message)
+    if not accepts_groups(core_state, node):
+        message = f"Node {node} is not connected to the coordinator: wait, or choose another."
+        return Declined(409, "node-unreachable", message)
     return None
 
 
-def too_little(scene: Scene, node: NodeName, size: int) -> Declined:
-    free = max(0, free_bytes(scene, node))
-    sentence = (
+def too_little(state: CoreState, node: NodeName, size: int) -> Declined:
+    free = max(0, free_bytes(state, node))
+    message = (
         f"Node {node} has {free} bytes of memory free and {size} are needed:"
         " choose another node or make room."
     )
-    return Declined(409, "no-memory", sentence)
+    return Declined(409, "no-memory", message)
 
 
-def no_room(scene: Scene, size: int) -> Declined:
-    sentence = f"No node that is Up has {size} bytes of memory free: make room or add a node."
-    return Declined(409, "no-memory", sentence)
+def no_room(state: CoreState, size: int) -> Declined:
+    message = f"No node that is Up has {size} bytes of memory free: make room or add a node."
+    return Declined(409, "no-memory", message)

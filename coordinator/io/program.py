@@ -193,9 +193,9 @@ def _life(folder: Path) -> str:
     path = folder / "life"
     try:
         if not path.exists():
-            draft = path.with_suffix(".new")
-            draft.write_text(uuid.uuid4().hex, encoding="ascii")
-            draft.replace(path)
+            write_set = path.with_suffix(".new")
+            write_set.write_text(uuid.uuid4().hex, encoding="ascii")
+            write_set.replace(path)
         return path.read_text(encoding="ascii").strip()
     except (OSError, UnicodeDecodeError) as exc:
         raise Refused(f"the file {path} cannot be made or read: {exc}") from exc

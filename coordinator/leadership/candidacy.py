@@ -138,7 +138,7 @@ class Candidacy:
         self._next_at = now
         self._lease_end = 0.0
         self._aside_until = now
-        self._patience_s = PATIENCE_FIRST_S
+        self._timeout_s = PATIENCE_FIRST_S
         self._decides = False
         self._in_vain_at = 0.0
 
@@ -177,7 +177,7 @@ class Candidacy:
         self._lease_end = self._end_of(asked_at)
         self._next_at = now + self._lease_s / KEEP_EVERY
         self._decides = False
-        self._in_vain_at = now + self._patience_s
+        self._in_vain_at = now + self._timeout_s
         return (Lead(),)
 
     def _elected(self, event: Event, now: float) -> tuple[Action, ...]:
@@ -196,7 +196,7 @@ class Candidacy:
             case Decides(so):
                 self._deciding(so, now)
             case Tick() if not self._decides and now >= self._in_vain_at:
-                self._patience_s = min(2 * self._patience_s, PATIENCE_LAST_S)
+                self._timeout_s = min(2 * self._timeout_s, PATIENCE_LAST_S)
                 return self._follow("no quorum of agents has come", now, ASIDE_S)
             case Tick() if now >= self._next_at:
                 self._next_at = now + self._lease_s / KEEP_EVERY
@@ -205,9 +205,9 @@ class Candidacy:
 
     def _deciding(self, so: bool, now: float) -> None:
         if so:
-            self._patience_s = PATIENCE_FIRST_S
+            self._timeout_s = PATIENCE_FIRST_S
         elif self._decides:
-            self._in_vain_at = now + self._patience_s
+            self._in_vain_at = now + self._timeout_s
         self._decides = so
 
     def _follow(self, why: str, now: float, aside_s: float) -> tuple[Action, ...]:

@@ -6,11 +6,11 @@ from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
 from coordinator.quorum.arbitration import holders, vote_configs
 from coordinator.store import database
-from coordinator.store.cache import Book
+from coordinator.store.cache import StoreCache
 from coordinator.store.rows import COUNTER
 from coordinator.store.validation_row import VALIDATIONS
-from coordinator.txn.context import Desk, Tell
-from coordinator.txn.state import Scene
+from coordinator.txn.context import CoreContext, LogEvents
+from coordinator.txn.state import CoreState
 from protocol.chunks import cut
 from protocol.messages import CopyKept, KeepCopy
 from protocol.names import Incarnation, WitnessKind
@@ -51,36 +51,36 @@ class CopyKeeper:
         """It leads no more, and later under another term."""
         self._given = None
 
-    def keep(self, desk: Desk) -> None:
+    def keep(self, context: CoreContext) -> None:
         """While leading: give the holder the database if the disk has not this one."""
-        scene = desk.scene
-        holder = holder_of_disk(scene)
+        state = context.state
+        holder = holder_of_disk(state)
         if holder is None:
             return
-        mark, given = mark_of(scene.book), self._given
+        mark, given = mark_of(state.cache), self._given
         if given is not None and given.to == holder.incarnation:
-            since_s = scene.now - given.at
+            since_s = state.now - given.at
             if mark == given.mark and (given.kept or since_s < AGAIN_S):
                 return
             if mark.votes == given.mark.votes and since_s < PAUSE_S:
                 return
-        self._give(desk, holder, mark)
+        self._give(context, holder, mark)
 
-    def _give(self, desk: Desk, holder: Agent, mark: Mark) -> None:
-        scene = desk.scene
-        revision = database.revision_of(scene.book)
-        self._given = _Given(holder.incarnation, mark, revision, scene.now)
+    def _give(self, context: CoreContext, holder: Agent, mark: Mark) -> None:
+        state = context.state
+        revision = database.revision_of(state.cache)
+        self._given = _Given(holder.incarnation, mark, revision, state.now)
         try:
-            pieces = cut(database.packed(scene.book))
+            pieces = cut(database.packed(state.cache))
         except ValueError as error:
-            self._fail(desk, holder, str(error))
+            self._fail(context, holder, str(error))
             return
         for part, piece in enumerate(pieces):
-            desk.send(
+            context.send(
                 holder,
                 KeepCopy(
-                    desk.cluster,
-                    scene.term,
+                    context.cluster,
+                    state.term,
                     holder.incarnation,
                     revision,
                     part,
@@ -89,40 +89,40 @@ class CopyKeeper:
                 ),
             )
 
-    def told(self, desk: Desk, agent: Agent, kept: CopyKept) -> None:
+    def told(self, context: CoreContext, agent: Agent, kept: CopyKept) -> None:
         given = self._given
-        if given is None or kept.term != desk.scene.term or given.to != agent.incarnation:
+        if given is None or kept.term != context.state.term or given.to != agent.incarnation:
             return
         if kept.reason:
-            self._fail(desk, agent, kept.reason)
+            self._fail(context, agent, kept.reason)
         elif kept.revision == given.revision:
             given.kept, self._failed = True, False
 
-    def _fail(self, desk: Desk, holder: Agent, reason: str) -> None:
+    def _fail(self, context: CoreContext, holder: Agent, reason: str) -> None:
         """Told once, until a copy is kept again."""
         if not self._failed:
-            desk.pen.put(Tell((entries.copy_not_kept(holder.node, reason),)))
+            context.writer.put(LogEvents((entries.copy_not_kept(holder.node, reason),)))
         self._failed = True
 
 
-def holder_of_disk(scene: Scene) -> Agent | None:
+def holder_of_disk(state: CoreState) -> Agent | None:
     """The welcomed agent that holds the disk witness of the newest votes, if these have one."""
-    for config in vote_configs(scene)[:1]:
+    for config in vote_configs(state)[:1]:
         if config.witness is None or config.witness.kind is not WitnessKind.DISK:
             return None
-        for node in sorted(holders(scene, config)):
-            agent = scene.agents.at(node)
+        for node in sorted(holders(state, config)):
+            agent = state.agents.at(node)
             if agent is not None and agent.welcomed:
                 return agent
     return None
 
 
-def mark_of(book: Book) -> Mark:
+def mark_of(cache: StoreCache) -> Mark:
     """Records of migrations and validations, and the counter, change nobody's right."""
     matter = [
         revision
-        for key, revision in book.revisions.items()
+        for key, revision in cache.revisions.items()
         if key != COUNTER and not key.startswith(("attempt/", VALIDATIONS))
     ]
-    votes = 0 if book.view is None else book.view.view.votes.index
+    votes = 0 if cache.view is None else cache.view.view.votes.index
     return Mark(votes, max(matter, default=0), len(matter))

@@ -9,13 +9,13 @@ from dataclasses import dataclass
 from typing import Any
 
 from coordinator.eventlog import entries
-from coordinator.store.cache import Book
+from coordinator.store.cache import StoreCache
 from coordinator.store.database import Snapshot, rows_of
 from coordinator.store.import_row import IMPORT, ImportRow
 from coordinator.store.interface import pack
 from coordinator.store.rows import CLUSTER, COUNTER, VIEW
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, InternalPlan
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import InternalPlan, WriteSet
 from protocol.names import AttemptId
 
 ROWS_MAX = 100
@@ -37,38 +37,41 @@ class Import(InternalPlan):
     is_first: bool = False
     is_last: bool = False
 
-    def draft(self, scene: Scene) -> Draft | None:
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
         mark = ImportRow(int(self.snapshot.term), self.snapshot.revision)
-        cluster = scene.book.cluster
+        cluster = core_state.cache.cluster
         if cluster is not None and cluster.id != self.snapshot.cluster:
             return None
-        if not self.is_first and scene.book.importing != mark:
+        if not self.is_first and core_state.cache.importing != mark:
             return None
         puts = tuple((key, value) for key, value in self.writes if value is not None)
         deletes = tuple(key for key, value in self.writes if value is None)
         if self.is_first:
-            return Draft(puts=((IMPORT, mark.data()), *puts), deletes=deletes)
+            return WriteSet(puts=((IMPORT, mark.data()), *puts), deletes=deletes)
         if not self.is_last:
-            return Draft((IMPORT,), puts, deletes)
-        return self._last(scene, puts, deletes)
+            return WriteSet((IMPORT,), puts, deletes)
+        return self._last(core_state, puts, deletes)
 
     def _last(
-        self, scene: Scene, puts: tuple[tuple[str, dict[str, Any]], ...], deletes: tuple[str, ...]
-    ) -> Draft:
+        self,
+        state: CoreState,
+        puts: tuple[tuple[str, dict[str, Any]], ...],
+        deletes: tuple[str, ...],
+    ) -> WriteSet:
         found = self.snapshot
-        note = entries.database_put_back(found.term, found.revision, len(rows_of(found.book)))
-        attempts = max(found.book.counter.attempts, scene.book.counter.attempts)
-        return Draft(
+        log_entry = entries.database_put_back(found.term, found.revision, len(rows_of(found.cache)))
+        attempts = max(found.cache.counter.attempts, state.cache.counter.attempts)
+        return WriteSet(
             puts=puts,
             deletes=(*deletes, IMPORT),
-            notes=(note,),
+            log_entries=(log_entry,),
             attempt=AttemptId(attempts),
         )
 
 
-def imports(store: Book, found: Snapshot) -> Iterator[Import]:
+def imports(store: StoreCache, found: Snapshot) -> Iterator[Import]:
     """The transactions, in their order: `store` becomes what was found, but for the event log."""
-    rows = rows_of(found.book)
+    rows = rows_of(found.cache)
     del rows[COUNTER]
     gone = store.revisions.keys() - rows.keys() - {COUNTER, IMPORT}
     yield Import(found, (), is_first=True)

@@ -10,15 +10,15 @@ from collections.abc import Callable
 
 from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
-from coordinator.eventlog.entries import Note
+from coordinator.eventlog.entries import LogEntry
 from coordinator.leadership import staleness
 from coordinator.leadership.db_import import Import, imports
 from coordinator.leadership.db_restore_checks import Missing, Useless, judged
 from coordinator.leadership.hello_checks import may_bring_database
 from coordinator.quorum.arbitration import HOLDING
 from coordinator.store.database import Damaged, Snapshot, unpacked
-from coordinator.txn.context import Desk, Tell
-from coordinator.txn.state import Scene
+from coordinator.txn.context import CoreContext, LogEvents
+from coordinator.txn.state import CoreState
 from coordinator.txn.writer import Plan
 from protocol.chunks import Assembly
 from protocol.messages import CopyOffered, WantCopy
@@ -33,16 +33,16 @@ Name = tuple[Incarnation, ClusterId, Term, int]
 class Revival:
     """One for each coordinator: whom it has asked, what it was told, and what became of it."""
 
-    def __init__(self, desk: Desk, turn_away: Callable[[Agent], None]) -> None:
+    def __init__(self, context: CoreContext, turn_away: Callable[[Agent], None]) -> None:
         """`turn_away` takes who has nothing to offer to a store that is empty."""
-        self._desk = desk
+        self._context = context
         self._turn_away = turn_away
         self._asked: Agent | None = None
         self._asked_at = 0.0
         self._tried: set[Incarnation] = set()
         self._coming: Assembly[Name] = Assembly()
         self._found: Snapshot | None = None
-        self._told: Note | None = None
+        self._told: LogEntry | None = None
         self.is_importing = False
         self.waits = ""
         """Why nothing is decided yet, for who asks; empty while nothing waits for a copy."""
@@ -60,12 +60,12 @@ class Revival:
         """Whether nothing must be decided by what the store has; asks and imports as need be. Who
         forces the quorum wants what the store has, unless that is no database at all.
         """
-        scene = self._desk.scene
+        state = self._context.state
         if self.is_importing:
             return True
         self.waits = ""
-        half_done = scene.book.importing is not None
-        if not is_wanted(scene) or (is_forced and not half_done):
+        half_done = state.cache.importing is not None
+        if not is_wanted(state) or (is_forced and not half_done):
             return False
         if half_done:
             self.waits = (
@@ -74,11 +74,11 @@ class Revival:
             )
         if self._found is None:
             asks = self._asks()
-            return half_done or (asks and scene.book.cluster is not None)
+            return half_done or (asks and state.cache.cluster is not None)
         return self._judges(self._found) or half_done
 
     def _judges(self, found: Snapshot) -> bool:
-        match judged(self._desk.scene, found):
+        match judged(self._context.state, found):
             case Missing(nodes):
                 self.waits = (
                     "The store is older than the copy of it on the disk witness, which is put"
@@ -97,39 +97,39 @@ class Revival:
             case None:
                 self.waits = "The database is being put back from the disk witness: wait a moment."
                 self.is_importing = True
-                for plan in imports(self._desk.scene.book, found):
-                    self._desk.pen.put(plan)
+                for plan in imports(self._context.state.cache, found):
+                    self._context.writer.put(plan)
                 return True
 
-    def _tell(self, note: Note) -> None:
+    def _tell(self, log_entry: LogEntry) -> None:
         """Each once; who does not lead writes nothing, and who is asked says it."""
-        if note != self._told and self._desk.scene.book.cluster is None:
-            self._told = note
-            self._desk.pen.put(Tell((note,)))
+        if log_entry != self._told and self._context.state.cache.cluster is None:
+            self._told = log_entry
+            self._context.writer.put(LogEvents((log_entry,)))
 
     # ---- asking
 
     def _asks(self) -> bool:
         """Whether somebody is being asked, or has just been."""
-        desk, scene = self._desk, self._desk.scene
+        context, state = self._context, self._context.state
         asked = self._asked
         if asked is not None:
-            self._asked = asked if scene.agents.on(asked.link) is asked else None
+            self._asked = asked if state.agents.on(asked.link) is asked else None
             if self._asked is None:
                 self._tried.discard(asked.incarnation)  # it may say Hello again
-            elif scene.now < self._asked_at + ANSWER_MAX_S:
+            elif state.now < self._asked_at + ANSWER_MAX_S:
                 return True
             self._asked = None
-        best = min(candidates(scene, self._tried), key=_last_asked, default=None)
+        best = min(candidates(state, self._tried), key=_last_asked, default=None)
         if best is None:
             self._give_up()
             return False
         cluster = best.hello.cluster
         assert cluster is not None, "a candidate belongs to one"
-        self._asked, self._asked_at = best, scene.now
+        self._asked, self._asked_at = best, state.now
         self._tried.add(best.incarnation)
         self._coming.forget()
-        desk.send(best, WantCopy(cluster, scene.term, best.incarnation))
+        context.send(best, WantCopy(cluster, state.term, best.incarnation))
         if not self.waits:
             self.waits = f"The coordinator asks {best.node} what the disk witness has: wait."
         return True
@@ -153,21 +153,21 @@ class Revival:
             return
         if found.cluster == offer.cluster:
             self._found = found
-            self._desk.scene.given_up.clear()  # all of that cluster are wanted now
-        if self._desk.scene.book.cluster is None:
+            self._context.state.given_up.clear()  # all of that cluster are wanted now
+        if self._context.state.cache.cluster is None:
             self.holds_back()  # who leads an empty store is not on the way to lead
 
     def _give_up(self) -> None:
         """Nothing of theirs can be put back: they are turned away, as they are without a copy. An
         import that was begun is never given up: all are asked again.
         """
-        scene = self._desk.scene
-        if scene.book.importing is not None:
+        state = self._context.state
+        if state.cache.importing is not None:
             self._tried.clear()
             return
-        for agent in list(scene.agents):
-            if may_bring_database(scene, agent.hello):
-                scene.given_up.add(agent.incarnation)
+        for agent in list(state.agents):
+            if may_bring_database(state, agent.hello):
+                state.given_up.add(agent.incarnation)
                 self._turn_away(agent)
 
     # ---- what came of it
@@ -182,25 +182,25 @@ class Revival:
             self.begin_anew()
 
 
-def is_wanted(scene: Scene) -> bool:
+def is_wanted(state: CoreState) -> bool:
     """The store is empty, was left in the middle of an import, or is older than what is heard."""
     return (
-        scene.book.importing is not None
-        or scene.book.cluster is None
-        or any(staleness.knows_more(scene, agent) for agent in scene.agents)
+        state.cache.importing is not None
+        or state.cache.cluster is None
+        or any(staleness.knows_more(state, agent) for agent in state.agents)
     )
 
 
-def candidates(scene: Scene, tried: set[Incarnation]) -> list[Agent]:
+def candidates(state: CoreState, tried: set[Incarnation]) -> list[Agent]:
     """Who may reach a disk witness of the cluster whose store this is, or may be."""
-    cluster = scene.book.cluster
+    cluster = state.cache.cluster
     found = []
-    for agent in scene.agents:
+    for agent in state.agents:
         hello, status = agent.hello, agent.witness
         witness = None if hello.votes is None else hello.votes.witness
         if (
             hello.cluster is not None
-            and (may_bring_database(scene, hello) if cluster is None else True)
+            and (may_bring_database(state, hello) if cluster is None else True)
             and (cluster is None or hello.cluster == cluster.id)
             and witness is not None
             and witness.kind is WitnessKind.DISK

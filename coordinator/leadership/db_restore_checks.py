@@ -10,9 +10,9 @@ from dataclasses import dataclass
 
 from coordinator.connectivity.agents import Agent
 from coordinator.leadership import staleness
-from coordinator.store.cache import Book
+from coordinator.store.cache import StoreCache
 from coordinator.store.database import Snapshot
-from coordinator.txn.state import LEAP_MAX, Scene
+from coordinator.txn.state import LEAP_MAX, CoreState
 from protocol.names import NodeName, VmName
 
 
@@ -30,14 +30,14 @@ class Useless:
     reason: str
 
 
-def judged(scene: Scene, found: Snapshot) -> Missing | Useless | None:
+def judged(state: CoreState, found: Snapshot) -> Missing | Useless | None:
     """None: it may be put back now."""
-    agents = [agent for agent in scene.agents if agent.hello.cluster == found.cluster]
-    for reason in (*_newer_told(found.book, agents), *_newer_kept(found.book, scene.book)):
+    agents = [agent for agent in state.agents if agent.hello.cluster == found.cluster]
+    for reason in (*_newer_told(found.cache, agents), *_newer_kept(found.cache, state.cache)):
         return Useless(reason)
     # One whose own record is gone remembers nothing, so it has not been heard.
     heard = {agent.node for agent in agents}
-    missing = tuple(sorted(found.book.nodes.keys() - heard))
+    missing = tuple(sorted(found.cache.nodes.keys() - heard))
     if missing:
         return Missing(missing)
     if not any(agent.witness is not None and agent.witness.newest_index for agent in agents):
@@ -45,9 +45,9 @@ def judged(scene: Scene, found: Snapshot) -> Missing | Useless | None:
     return None
 
 
-def _newer_told(book: Book, agents: list[Agent]) -> Iterator[str]:
+def _newer_told(cache: StoreCache, agents: list[Agent]) -> Iterator[str]:
     """What agents know, or the witness remembers, that the copy has not."""
-    view = book.view
+    view = cache.view
     assert view is not None, "a snapshot has a view"
     told = [staleness.told_by(agent) for agent in agents]
     for agent, (number, index) in zip(agents, told, strict=True):
@@ -56,11 +56,11 @@ def _newer_told(book: Book, agents: list[Agent]) -> Iterator[str]:
         if index > view.view.votes.index:
             yield f"{agent.node} knows of votes {index}, and it has {view.view.votes.index}"
         for report in agent.hello.vms:
-            epoch = _epoch(book, report.vm)
+            epoch = _epoch(cache, report.vm)
             if report.epoch > epoch:
                 yield f"{agent.node} has {report.vm} of epoch {report.epoch}, and it has {epoch}"
         for attempt in agent.hello.attempts:
-            if attempt.attempt > book.counter.attempts:
+            if attempt.attempt > cache.counter.attempts:
                 yield f"{agent.node} takes part in attempt {attempt.attempt}, which it has not"
     newest = (max((n for n, _ in told), default=0), max((i for _, i in told), default=0))
     if told and (
@@ -69,28 +69,28 @@ def _newer_told(book: Book, agents: list[Agent]) -> Iterator[str]:
         yield "its numbers are further up than any leader of this cluster came"
 
 
-def _newer_kept(book: Book, store: Book) -> Iterator[str]:
+def _newer_kept(cache: StoreCache, store: StoreCache) -> Iterator[str]:
     """What the store itself has that contradicts the copy: it is not older, then."""
-    cluster = book.cluster
+    cluster = cache.cluster
     assert cluster is not None, "a snapshot has a cluster"
     if store.cluster is not None and store.cluster.id != cluster.id:
         yield f"it is of cluster {cluster.id}"
-    if store.view is not None and book.view is not None:
-        if store.view.view.number > book.view.view.number:
+    if store.view is not None and cache.view is not None:
+        if store.view.view.number > cache.view.view.number:
             yield f"the store has view {store.view.view.number}"
-        if store.view.view.votes.index > book.view.view.votes.index:
+        if store.view.view.votes.index > cache.view.view.votes.index:
             yield f"the store has votes {store.view.view.votes.index}"
-    if store.counter.attempts > book.counter.attempts:
+    if store.counter.attempts > cache.counter.attempts:
         yield f"the store has attempt {store.counter.attempts}"
     for name, vm in store.vms.items():
-        if vm.epoch > _epoch(book, name):
+        if vm.epoch > _epoch(cache, name):
             yield f"the store has {name} of epoch {vm.epoch}"
     for name, gone in store.deleted.items():
-        if gone.epoch > _epoch(book, name):
+        if gone.epoch > _epoch(cache, name):
             yield f"the store has {name} deleted at epoch {gone.epoch}"
 
 
-def _epoch(book: Book, name: VmName) -> int:
+def _epoch(cache: StoreCache, name: VmName) -> int:
     """The newest epoch of a VM that the rows know, deleted or not; below any if they do not."""
-    vm, gone = book.vms.get(name), book.deleted.get(name)
+    vm, gone = cache.vms.get(name), cache.deleted.get(name)
     return max(-1 if vm is None else vm.epoch, -1 if gone is None else gone.epoch)

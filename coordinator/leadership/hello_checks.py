@@ -3,27 +3,27 @@
 import ipaddress
 
 from coordinator.quorum.arbitration import vote_configs
-from coordinator.txn.state import LEAP_MAX, Scene
+from coordinator.txn.state import LEAP_MAX, CoreState
 from protocol.messages import Evicted, Hello, TurnedAway, WitnessStatus
 from protocol.names import WitnessKind
 
 
-def belongs(scene: Scene, hello: Hello) -> bool:
+def belongs(state: CoreState, hello: Hello) -> bool:
     """It is a configured node of this cluster; one that was never welcomed does not know it yet."""
-    cluster = scene.book.cluster
+    cluster = state.cache.cluster
     return (
         cluster is not None
-        and hello.node in scene.book.nodes
+        and hello.node in state.cache.nodes
         and hello.cluster in (None, cluster.id)
     )
 
 
-def why_turned_away(scene: Scene, hello: Hello) -> str:
+def why_turned_away(state: CoreState, hello: Hello) -> str:
     """Why the node that said this cannot be had as it is; empty if nothing is against it."""
     if reason := why_unreachable(hello):
         return reason
-    cluster = scene.book.cluster
-    if may_bring_database(scene, hello):
+    cluster = state.cache.cluster
+    if may_bring_database(state, hello):
         return ""
     if hello.cluster is not None and (cluster is None or hello.cluster != cluster.id):
         known = "of none" if cluster is None else f"of cluster {cluster.id}"
@@ -32,40 +32,40 @@ def why_turned_away(scene: Scene, hello: Hello) -> str:
             f" {known}: give its agent the address of its own coordinator, or an empty state"
             " folder."
         )
-    if hello.cluster is not None and not belongs(scene, hello):
+    if hello.cluster is not None and not belongs(state, hello):
         return f"Node {hello.node} is not configured in this cluster: join it first."
-    return _why_unbelievable(scene, hello) if belongs(scene, hello) else ""
+    return _why_unbelievable(state, hello) if belongs(state, hello) else ""
 
 
-def may_bring_database(scene: Scene, hello: Hello) -> bool:
+def may_bring_database(state: CoreState, hello: Hello) -> bool:
     """The store is empty, and this node is of a cluster whose disk witness has a copy of its own:
     it is not turned away before it was asked for that.
     """
     witness = None if hello.votes is None else hello.votes.witness
     return (
-        scene.book.cluster is None
+        state.cache.cluster is None
         and hello.cluster is not None
-        and hello.cluster not in scene.book.gone_clusters
-        and hello.incarnation not in scene.given_up
+        and hello.cluster not in state.cache.gone_clusters
+        and hello.incarnation not in state.given_up
         and witness is not None
         and witness.kind is WitnessKind.DISK
     )
 
 
-def turned_away(scene: Scene, hello: Hello, reason: str) -> Evicted | TurnedAway:
+def turned_away(state: CoreState, hello: Hello, reason: str) -> Evicted | TurnedAway:
     """What it is told: one that was evicted while it was away, or whose cluster was removed, is to
     forget the cluster.
     """
-    cluster = scene.book.cluster
-    if hello.cluster is not None and hello.cluster in scene.book.gone_clusters:
-        return Evicted(hello.cluster, scene.term, hello.incarnation)
+    cluster = state.cache.cluster
+    if hello.cluster is not None and hello.cluster in state.cache.gone_clusters:
+        return Evicted(hello.cluster, state.term, hello.incarnation)
     if (
         cluster is not None
         and hello.cluster == cluster.id
-        and hello.node in scene.book.evicted
-        and hello.node not in scene.book.nodes
+        and hello.node in state.cache.evicted
+        and hello.node not in state.cache.nodes
     ):
-        return Evicted(cluster.id, scene.term, hello.incarnation)
+        return Evicted(cluster.id, state.term, hello.incarnation)
     return TurnedAway(reason)
 
 
@@ -95,31 +95,31 @@ def _is_address(text: str) -> bool:
     return not (address.is_multicast or address.is_unspecified or text == "255.255.255.255")
 
 
-def newest_index(scene: Scene) -> int:
+def newest_index(state: CoreState) -> int:
     """The newest vote configuration that the store has, or anybody believable has told of."""
-    return max([scene.highest_index, *(config.index for config in vote_configs(scene))])
+    return max([state.highest_index, *(config.index for config in vote_configs(state))])
 
 
-def witness_can_be(scene: Scene, status: WitnessStatus | None) -> bool:
+def witness_can_be(state: CoreState, status: WitnessStatus | None) -> bool:
     """What a node has read in the witness is believed as far as its own numbers would be."""
-    row = scene.book.view
-    view = max(scene.highest_view, 0 if row is None else row.view.number)
+    row = state.cache.view
+    view = max(state.highest_view, 0 if row is None else row.view.number)
     return status is None or (
         status.newest_view <= view + LEAP_MAX
-        and status.newest_index <= newest_index(scene) + LEAP_MAX
+        and status.newest_index <= newest_index(state) + LEAP_MAX
     )
 
 
-def _why_unbelievable(scene: Scene, hello: Hello) -> str:
-    row = scene.book.view
-    view = max(scene.highest_view, 0 if row is None else row.view.number)
+def _why_unbelievable(state: CoreState, hello: Hello) -> str:
+    row = state.cache.view
+    view = max(state.highest_view, 0 if row is None else row.view.number)
     attempt = max((report.attempt for report in hello.attempts), default=0)
     index = 0 if hello.votes is None else hello.votes.index
     for word, told, known in (
-        ("term", hello.highest_term, scene.term),
+        ("term", hello.highest_term, state.term),
         ("view", hello.view, view),
-        ("attempt", attempt, scene.book.counter.attempts),
-        ("vote configuration", index, newest_index(scene)),
+        ("attempt", attempt, state.cache.counter.attempts),
+        ("vote configuration", index, newest_index(state)),
     ):
         if told > known + LEAP_MAX:
             return (

@@ -26,11 +26,11 @@ from coordinator.quorum.arbitration import (
 )
 from coordinator.quorum.force import Force
 from coordinator.quorum.witness_watch import WitnessWatch
-from coordinator.store.cache import PREFIXES, Book
+from coordinator.store.cache import PREFIXES, StoreCache
 from coordinator.store.interface import Applied, Result, Row, StaleTerm, Txn
-from coordinator.txn.context import Desk
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, InternalPlan
+from coordinator.txn.context import CoreContext
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import InternalPlan, WriteSet
 from protocol.names import NodeName, Term
 
 RETRY_S = 0.2
@@ -40,8 +40,8 @@ RETRY_S = 0.2
 class CheckTerm(InternalPlan):
     """Writes nothing: a leader that has nothing to write would never hear that another leads."""
 
-    def draft(self, scene: Scene) -> Draft:
-        return Draft()
+    def prepare(self, core_state: CoreState) -> WriteSet:
+        return WriteSet()
 
 
 class Phase(enum.Enum):
@@ -64,7 +64,7 @@ class Leading:
         self.retry_at = float("inf")
         self._at_least = 1
         self._works: dict[WorkId, str] = {}
-        self._book = Book()
+        self._cache = StoreCache()
         self.witness = WitnessWatch()
         self.ask_at = float("inf")
         """While gathering: when to look whether another node is to be asked for the witness."""
@@ -81,24 +81,24 @@ class Leading:
         """It has read the rows, and may find them wanting."""
         return self.phase is Phase.GATHERING
 
-    def take_term(self, desk: Desk, at_least: int) -> None:
+    def take_term(self, context: CoreContext, at_least: int) -> None:
         self.phase = Phase.TAKING
         self._at_least = max(at_least, 1)
-        work = desk.new_work()
+        work = context.new_work()
         self._works = {work: ""}
         self.retry_at = float("inf")
-        desk.out.append(TakeTerm(work, self._at_least))
+        context.out.append(TakeTerm(work, self._at_least))
 
-    def check_term(self, desk: Desk, at_least: int) -> None:
+    def check_term(self, context: CoreContext, at_least: int) -> None:
         """Resign: an empty transaction says whether the term still stands."""
         self.phase = Phase.CHECKING
         self._at_least = at_least
-        work = desk.new_work()
+        work = context.new_work()
         self._works = {work: ""}
         self.retry_at = float("inf")
-        desk.out.append(Transact(work, Txn(int(desk.scene.term))))
+        context.out.append(Transact(work, Txn(int(context.state.term))))
 
-    def term_checked(self, work: WorkId, result: Result, desk: Desk) -> None:
+    def term_checked(self, work: WorkId, result: Result, context: CoreContext) -> None:
         if self.phase not in (Phase.CHECKING, Phase.GATHERING) or work not in self._works:
             return
         match result:
@@ -107,90 +107,90 @@ class Leading:
             case _ if self.phase is Phase.GATHERING:
                 return  # it is asked again in a while
             case Applied():
-                self.take_term(desk, self._at_least)
+                self.take_term(context, self._at_least)
             case _:
-                self.retry_at = desk.scene.now + RETRY_S
+                self.retry_at = context.state.now + RETRY_S
 
-    def term_taken(self, work: WorkId, term: int, desk: Desk) -> None:
+    def term_taken(self, work: WorkId, term: int, context: CoreContext) -> None:
         if self.phase is not Phase.TAKING or work not in self._works:
             return
-        desk.scene.term = Term(term)
-        self._read(desk)
+        context.state.term = Term(term)
+        self._read(context)
 
-    def _read(self, desk: Desk) -> None:
+    def _read(self, context: CoreContext) -> None:
         self.phase = Phase.READING
         self.retry_at = float("inf")
-        self._book = Book()
-        self._works = {desk.new_work(): prefix for prefix in PREFIXES}
-        desk.out.extend(ReadRows(work, prefix) for work, prefix in self._works.items())
+        self._cache = StoreCache()
+        self._works = {context.new_work(): prefix for prefix in PREFIXES}
+        context.out.extend(ReadRows(work, prefix) for work, prefix in self._works.items())
 
-    def rows_read(self, work: WorkId, rows: tuple[Row, ...], desk: Desk) -> None:
+    def rows_read(self, work: WorkId, rows: tuple[Row, ...], context: CoreContext) -> None:
         if self.phase is not Phase.READING or work not in self._works:
             return
         del self._works[work]
         for row in rows:
-            self._book.learn_row(row)
+            self._cache.apply_row(row)
         if not self._works:
-            desk.scene.book = self._book
+            context.state.cache = self._cache
             self.phase = Phase.GATHERING
-            self.retry_at = desk.scene.now + desk.scene.book.timing.support_s
+            self.retry_at = context.state.now + context.state.cache.timing.support_s
 
-    def store_failed(self, work: WorkId, desk: Desk) -> None:
+    def store_failed(self, work: WorkId, context: CoreContext) -> None:
         """A term or rows could not be had: the whole step is tried again a little later."""
         if work in self._works:
             self._works.clear()
-            self.retry_at = desk.scene.now + RETRY_S
+            self.retry_at = context.state.now + RETRY_S
 
-    def retry(self, desk: Desk) -> None:
-        if desk.scene.now < self.retry_at:
+    def retry(self, context: CoreContext) -> None:
+        if context.state.now < self.retry_at:
             return
         match self.phase:
             case Phase.TAKING:
-                self.take_term(desk, self._at_least)
+                self.take_term(context, self._at_least)
             case Phase.CHECKING:
-                self.check_term(desk, self._at_least)
+                self.check_term(context, self._at_least)
             case Phase.READING:
-                self._read(desk)
+                self._read(context)
             case Phase.GATHERING:
-                self._ask_whether_still_first(desk)
+                self._ask_whether_still_first(context)
             case _:
                 self.retry_at = float("inf")
 
-    def _ask_whether_still_first(self, desk: Desk) -> None:
+    def _ask_whether_still_first(self, context: CoreContext) -> None:
         """Agents that wait here in vain may be the quorum that another coordinator needs."""
-        work = desk.new_work()
+        work = context.new_work()
         self._works = {work: ""}
-        self.retry_at = desk.scene.now + desk.scene.book.timing.support_s
-        desk.out.append(Transact(work, Txn(int(desk.scene.term))))
+        self.retry_at = context.state.now + context.state.cache.timing.support_s
+        context.out.append(Transact(work, Txn(int(context.state.term))))
 
-    def gathered(self, desk: Desk) -> bool:
+    def gathered(self, context: CoreContext) -> bool:
         """Whether enough was heard to lead; a term not above all that was heard is given up."""
         self.ask_at = float("inf")
         if self.phase is not Phase.GATHERING:
             return False
-        scene = desk.scene
-        forming = may_form(scene)
-        if self.force is None and not could_decide(scene, forming):
+        state = context.state
+        forming = may_form(state)
+        if self.force is None and not could_decide(state, forming):
             return False
-        heard = configured_heard(scene)
-        terms = [agent.hello.highest_term for agent in scene.agents if agent.node in heard]
-        if terms and max(terms) >= scene.term:
-            self.take_term(desk, max(terms) + 1)
+        heard = configured_heard(state)
+        terms = [agent.hello.highest_term for agent in state.agents if agent.node in heard]
+        if terms and max(terms) >= state.term:
+            self.take_term(context, max(terms) + 1)
             return False
         if self.force is None and not (
-            self._witness_at_hand(desk, forming) and not staleness.missing(scene)
+            self._witness_at_hand(context, forming) and not staleness.missing(state)
         ):
             return False
         self.phase = Phase.LEADING
         return True
 
-    def _witness_at_hand(self, desk: Desk, forming: set[NodeName]) -> bool:
+    def _witness_at_hand(self, context: CoreContext, forming: set[NodeName]) -> bool:
         """Where only the witness is missing, one node after the other is asked to take it."""
-        scene = desk.scene
-        if have_quorum(scene, forming):
+        state = context.state
+        if have_quorum(state, forming):
             return True
-        self.witness.ask(desk, [agent for agent in scene.agents if agent.node in forming])
-        self.ask_at = scene.now + scene.book.timing.delay_s
+        self.witness.ask(context, [agent for agent in state.agents if agent.node in forming])
+        self.ask_at = state.now + state.cache.timing.delay_s
         return False
 
     def depose(self) -> None:
@@ -200,70 +200,70 @@ class Leading:
         self._works.clear()
 
 
-def configured_heard(scene: Scene) -> set[NodeName]:
+def configured_heard(state: CoreState) -> set[NodeName]:
     """Configured nodes whose agents are connected and say what can be true."""
     return {
         agent.node
-        for agent in scene.agents
-        if hello_checks.belongs(scene, agent.hello)
-        and not hello_checks.why_turned_away(scene, agent.hello)
+        for agent in state.agents
+        if hello_checks.belongs(state, agent.hello)
+        and not hello_checks.why_turned_away(state, agent.hello)
     }
 
 
-def may_form(scene: Scene) -> set[NodeName]:
+def may_form(state: CoreState) -> set[NodeName]:
     """Those whose votes count before there is a leader: not who was told to join only."""
-    held = scene.held
+    held = state.held
     members = set() if held is None else {member.incarnation for member in held.members}
     return {
         node
-        for node in configured_heard(scene)
-        if (agent := scene.agents.at(node)) is not None
+        for node in configured_heard(state)
+        if (agent := state.agents.at(node)) is not None
         and (not agent.hello.prevents_quorum or agent.incarnation in members)
     }
 
 
-def answering_since(scene: Scene) -> float:
+def answering_since(state: CoreState) -> float:
     """Since when a quorum answers without a pause longer than this; inf without a cluster.
 
     Quorums of all configurations that have a say: where the one that is to hold has lost its own,
     no view ever holds, and only who does not lead can be made to go on by force.
     """
-    heard_at = scene.agents.heard_at()
+    heard_at = state.agents.heard_at()
     since = [
-        majority.quorum_since(config, heard_at, holders(scene, config))
-        for config in vote_configs(scene)
+        majority.quorum_since(config, heard_at, holders(state, config))
+        for config in vote_configs(state)
     ]
-    return max(scene.led_at, min(since)) if since else float("inf")
+    return max(state.led_at, min(since)) if since else float("inf")
 
 
-def start_above_all(desk: Desk) -> None:
+def start_above_all(context: CoreContext) -> None:
     """Above every view, vote configuration and epoch that was told of."""
-    scene = desk.scene
-    staleness.learn_numbers(scene)
-    heard = configured_heard(scene)
-    for agent in scene.agents:
+    state = context.state
+    staleness.learn_numbers(state)
+    heard = configured_heard(state)
+    for agent in state.agents:
         if agent.node not in heard:
             continue
         for report in agent.hello.vms:
-            vm = scene.book.vms.get(report.vm)
+            vm = state.cache.vms.get(report.vm)
             if vm is not None and report.epoch > vm.epoch:
-                desk.pen.put(RaiseEpoch(report.vm, report.epoch))
-    desk.pen.put(ProposeAgain())
+                context.writer.put(RaiseEpoch(report.vm, report.epoch))
+    context.writer.put(ProposeAgain())
 
 
-def quorum_lost(scene: Scene) -> entries.Note:
-    heard = {agent.node for agent in scene.agents if not scene.silent(agent.node)}
+def quorum_lost(state: CoreState) -> entries.LogEntry:
+    heard = {agent.node for agent in state.agents if not state.silent(agent.node)}
     present, config = min(
         (
-            (majority.votes_of(config, heard, with_witness(scene, config, heard)), config)
-            for config in vote_configs(scene)
+            (majority.votes_of(config, heard, with_witness(state, config, heard)), config)
+            for config in vote_configs(state)
         ),
         key=lambda pair: pair[0] - pair[1].needed,
     )
     return entries.quorum_lost(present, config.needed, config.total)
 
 
-def waiting_for(phase: Phase, scene: Scene, copy_waits: str = "") -> str:
+def waiting_for(phase: Phase, state: CoreState, copy_waits: str = "") -> str:
     """Why nothing can be decided now, and what would change that. `copy_waits`: what is to become
     of a copy of the database comes first.
     """
@@ -273,16 +273,16 @@ def waiting_for(phase: Phase, scene: Scene, copy_waits: str = "") -> str:
         return "The coordinator is starting and does not lead yet: ask again in a moment."
     if copy_waits:
         return copy_waits
-    heard = may_form(scene)
-    if missing := staleness.missing(scene):
+    heard = may_form(state)
+    if missing := staleness.missing(state):
         return (
             "The store is older than what nodes or the witness remember, as if it had been put back"
             " from a backup. Nothing is decided before every node was heard: start"
             f" {', '.join(missing)}, or force the quorum if they are gone for good (1561)."
         )
     short = []
-    for config in vote_configs(scene):
-        held = with_witness(scene, config, heard)
+    for config in vote_configs(state):
+        held = with_witness(state, config, heard)
         votes = majority.votes_of(config, heard, held)
         told = f"{votes} votes are heard and {config.needed} are needed"
         if config.witness is not None and config.witness_votes and not held:

@@ -8,19 +8,19 @@ start above everything: who is missing may live by what the store has lost.
 from coordinator.connectivity.agents import Agent
 from coordinator.leadership import hello_checks
 from coordinator.quorum.arbitration import vote_configs
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from protocol.names import NodeName, ViewNumber
 
 
-def learn_numbers(scene: Scene) -> None:
+def learn_numbers(state: CoreState) -> None:
     """Remember the newest numbers that configured nodes tell of; what follows starts above them."""
-    for agent in scene.agents:
-        if hello_checks.belongs(scene, agent.hello) and not hello_checks.why_turned_away(
-            scene, agent.hello
+    for agent in state.agents:
+        if hello_checks.belongs(state, agent.hello) and not hello_checks.why_turned_away(
+            state, agent.hello
         ):
             view, index = told_by(agent)
-            scene.highest_view = max(scene.highest_view, view)
-            scene.highest_index = max(scene.highest_index, index)
+            state.highest_view = max(state.highest_view, view)
+            state.highest_index = max(state.highest_index, index)
 
 
 def told_by(agent: Agent) -> tuple[ViewNumber, int]:
@@ -32,27 +32,27 @@ def told_by(agent: Agent) -> tuple[ViewNumber, int]:
     return max(view, witness.newest_view), max(index, witness.newest_index)
 
 
-def knows_more(scene: Scene, agent: Agent) -> bool:
+def knows_more(state: CoreState, agent: Agent) -> bool:
     """It tells of a view or a vote configuration that the store has never heard of."""
-    row = scene.book.view
+    row = state.cache.view
     if row is None:
         return False
     view, index = told_by(agent)
-    newest = max(config.index for config in vote_configs(scene))
+    newest = max(config.index for config in vote_configs(state))
     if view <= row.view.number and index <= newest:
         return False
     hello = agent.hello
-    return hello_checks.belongs(scene, hello) and not hello_checks.why_turned_away(scene, hello)
+    return hello_checks.belongs(state, hello) and not hello_checks.why_turned_away(state, hello)
 
 
-def unheard(scene: Scene) -> tuple[NodeName, ...]:
+def unheard(state: CoreState) -> tuple[NodeName, ...]:
     """Configured nodes that have not said what they know."""
-    told = {agent.node for agent in scene.agents}
-    return tuple(sorted(node for node in scene.book.nodes if node not in told))
+    told = {agent.node for agent in state.agents}
+    return tuple(sorted(node for node in state.cache.nodes if node not in told))
 
 
-def missing(scene: Scene) -> tuple[NodeName, ...]:
+def missing(state: CoreState) -> tuple[NodeName, ...]:
     """Who must be heard before anybody leads on a store that is stale; nobody if it is not."""
-    if any(knows_more(scene, agent) for agent in scene.agents):
-        return unheard(scene)
+    if any(knows_more(state, agent) for agent in state.agents):
+        return unheard(state)
     return ()

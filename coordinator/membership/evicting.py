@@ -12,9 +12,9 @@ from coordinator.quorum import assignment
 from coordinator.requests import Declined
 from coordinator.store.rows import VIEW, Dropped, ViewRow, VmRow, node_key, vm_key
 from coordinator.store.tombstones import EvictedRow, evicted_key
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from coordinator.txn.view_history import left_by, next_number
-from coordinator.txn.writer import Draft, RequestPlan
+from coordinator.txn.writer import RequestPlan, WriteSet
 from protocol.names import NodeName, NodeState, View
 
 
@@ -26,9 +26,9 @@ class Evict(RequestPlan):
     node: NodeName
     answered_when_held = True
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        row, node = scene.book.view, self.node
-        refusal = check_evictable(scene, node)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        row, node = core_state.cache.view, self.node
+        refusal = check_evictable(core_state, node)
         if refusal is not None:
             return refusal
         assert row is not None
@@ -38,67 +38,74 @@ class Evict(RequestPlan):
             for member in row.view.members
             if member.node == node
         )
-        view = View(next_number(scene), members, assignment.next_config(scene, without=node))
-        written = ViewRow(
-            view, row.held, scene.term, changed=True, dropped=dropped, left=left_by(row, members)
+        view = View(
+            next_number(core_state), members, assignment.next_config(core_state, without=node)
         )
-        evicted = EvictedRow(node, scene.wall, scene.term)
+        written = ViewRow(
+            view,
+            row.held,
+            core_state.term,
+            changed=True,
+            dropped=dropped,
+            left=left_by(row, members),
+        )
+        evicted = EvictedRow(node, core_state.wall, core_state.term)
         puts = [(VIEW, written.data()), (evicted_key(node), evicted.data())]
-        puts += [(vm_key(vm.name), vm.data()) for vm in _inherited(scene, node)]
-        return Draft(
-            puts=tuple(puts), deletes=(node_key(node),), notes=(entries.node_evicted(node),)
+        puts += [(vm_key(vm.name), vm.data()) for vm in _inherited(core_state, node)]
+        return WriteSet(
+            puts=tuple(puts), deletes=(node_key(node),), log_entries=(entries.node_evicted(node),)
         )
 
-    def answer(self, scene: Scene) -> dict[str, object]:
+    def answer(self, state: CoreState) -> dict[str, object]:
         return {"node": self.node}
 
 
-def check_evictable(scene: Scene, node: NodeName) -> Declined | None:
+def check_evictable(state: CoreState, node: NodeName) -> Declined | None:
     """Why `node` cannot be evicted now; what would help first comes first."""
-    row, book = scene.book.view, scene.book
-    if row is None or node not in book.nodes:
-        return preconditions.unknown_node(scene, node)
-    if len(book.nodes) == 1:
-        sentence = f"Node {node} is the last of the cluster (5939): remove the cluster instead."
-        return Declined(409, "last-node", sentence)
-    running = sorted(vm.name for vm in book.vms.values() if vm.owner == node and vm.live)
-    if running and scene.node_state(node) is not NodeState.DOWN:
-        sentence = f"Node {node} runs {', '.join(running)}: drain it before you evict it."
-        return Declined(409, "node-owns-groups", sentence)
-    if refusal := preconditions.check_idle(scene, node):
+    row, cache = state.cache.view, state.cache
+    if row is None or node not in cache.nodes:
+        return preconditions.unknown_node(state, node)
+    if len(cache.nodes) == 1:
+        message = f"Node {node} is the last of the cluster (5939): remove the cluster instead."
+        return Declined(409, "last-node", message)
+    running = sorted(vm.name for vm in cache.vms.values() if vm.owner == node and vm.live)
+    if running and state.node_state(node) is not NodeState.DOWN:
+        message = f"Node {node} runs {', '.join(running)}: drain it before you evict it."
+        return Declined(409, "node-owns-groups", message)
+    if refusal := preconditions.check_idle(state, node):
         return refusal
-    if not row.holds or scene.now < scene.calm_until:
-        sentence = "The membership is changing just now: ask again in some seconds."
-        return Declined(409, "view-pending", sentence)
-    return assignment.would_lose_quorum(scene, node, evict=True)
+    if not row.holds or state.now < state.calm_until:
+        message = "The membership is changing just now: ask again in some seconds."
+        return Declined(409, "view-pending", message)
+    return assignment.would_lose_quorum(state, node, evict=True)
 
 
-def _inherited(scene: Scene, node: NodeName) -> list[VmRow]:
+def _inherited(state: CoreState, node: NodeName) -> list[VmRow]:
     """VMs that are off on the node belong to another from now on."""
-    others = sorted(scene.book.nodes.keys() - {node})
+    others = sorted(state.cache.nodes.keys() - {node})
     return [
-        replace(vm, owner=best_node(scene, vm.spec.memory_bytes, avoid={node}) or others[0])
-        for vm in scene.book.vms.values()
+        replace(vm, owner=best_node(state, vm.spec.memory_bytes, avoid={node}) or others[0])
+        for vm in state.cache.vms.values()
         if vm.owner == node and not vm.live
     ]
 
 
-def check_delay(scene: Scene, node: NodeName) -> Declined | None:
+def check_delay(state: CoreState, node: NodeName) -> Declined | None:
     """Why a node that was evicted cannot be added yet (AddEvictDelay)."""
-    row = scene.book.evicted.get(node)
+    row = state.cache.evicted.get(node)
     if row is None:
         return None
-    delay_s = properties.number(scene.book, "AddEvictDelay")
-    waited_s = scene.wall - row.at
-    if row.term != scene.term:
+    delay_s = properties.number(state.cache, "AddEvictDelay")
+    waited_s = state.wall - row.at
+    if row.term != state.term:
         # The wall clock may be behind that of the coordinator which evicted it, or was set back:
         # the time for which this one leads has passed by any clock.
-        waited_s = max(waited_s, scene.now - scene.led_at)
+        waited_s = max(waited_s, state.now - state.led_at)
     left_s = delay_s - waited_s
     if left_s <= 0:
         return None
-    sentence = (
+    message = (
         f"Node {node} was evicted and may be added again in {math.ceil(left_s)} s (AddEvictDelay):"
         " ask again then."
     )
-    return Declined(409, "evict-delay", sentence)
+    return Declined(409, "evict-delay", message)

@@ -20,9 +20,9 @@ from coordinator.quorum.witnesses import why_mode_unfit, why_place_unfit
 from coordinator.requests import Declined, FormCluster
 from coordinator.store.rows import CLUSTER, VIEW, ClusterRow, NodeRow, ViewRow, node_key
 from coordinator.store.tombstones import evicted_key
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from coordinator.txn.view_history import next_number
-from coordinator.txn.writer import Draft, RequestPlan
+from coordinator.txn.writer import RequestPlan, WriteSet
 from protocol.names import NodeName, Personality, QuorumMode, View, Witness
 
 
@@ -33,31 +33,31 @@ class Form(RequestPlan):
     request: RequestId
     body: FormCluster
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        if refusal := self._refusal(scene):
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        if refusal := self._refusal(core_state):
             return refusal
         body, names = self.body, tuple(sorted(self.body.nodes))
-        judged = validation_check.last_of(scene, names)
+        judged = validation_check.last_of(core_state, names)
         report, result = validation_check.kept(judged)
         cluster = ClusterRow(
-            scene.config.cluster_id(body.name, scene.term),
+            core_state.config.cluster_id(body.name, core_state.term),
             body.name,
             body.timing,
             body.personality,
         )
-        agents = [agent for agent in scene.agents if agent.node in names]
+        agents = [agent for agent in core_state.agents if agent.node in names]
         mode, witness = _mode_of(body)
         up = set(names) if body.personality.has(Personality.V2012) else None
         odd = body.personality.has(Personality.R2012)
         weights, last = dict.fromkeys(names, 1), body.nodes[-1]
         votes = config_for(1, mode, witness, weights, up, last, keeps_odd=odd)
-        members = tuple(as_member(scene, agent) for agent in agents)
-        view = ViewRow(View(next_number(scene), members, votes), None, scene.term)
+        members = tuple(as_member(core_state, agent) for agent in agents)
+        view = ViewRow(View(next_number(core_state), members, votes), None, core_state.term)
         nodes = (
             NodeRow(
                 agent.node,
                 agent.hello.memory_bytes,
-                joined_at=scene.wall,
+                joined_at=core_state.wall,
                 id=body.nodes.index(agent.node) + 1,
                 validation=report,
                 approval=result,
@@ -66,43 +66,43 @@ class Form(RequestPlan):
         )
         puts = [(CLUSTER, cluster.data()), (VIEW, view.data())]
         puts += [(node_key(node.name), node.data()) for node in nodes]
-        notes = [entries.cluster_formed(body.name, names, validation_check.told(judged))]
+        log_entries = [entries.cluster_formed(body.name, names, validation_check.told(judged))]
         if witness is None and len(names) % 2 == 0:
-            notes.append(entries.witness_wanting(len(names)))
-        return Draft(puts=tuple(puts), notes=tuple(notes))
+            log_entries.append(entries.witness_wanting(len(names)))
+        return WriteSet(puts=tuple(puts), log_entries=tuple(log_entries))
 
-    def _refusal(self, scene: Scene) -> Declined | None:
-        known = scene.book.cluster
+    def _refusal(self, state: CoreState) -> Declined | None:
+        known = state.cache.cluster
         if known is not None:
-            sentence = f"This coordinator leads the cluster {known.name} already: join nodes to it."
-            return Declined(409, "cluster-exists", sentence)
-        if scene.book.importing is not None:
-            sentence = "A cluster's database is being put back into this store: wait until it is."
-            return Declined(409, "database-returns", sentence)
-        if refusal := scene.neighbours.why_named(self.body.name):
+            message = f"This coordinator leads the cluster {known.name} already: join nodes to it."
+            return Declined(409, "cluster-exists", message)
+        if state.cache.importing is not None:
+            message = "A cluster's database is being put back into this store: wait until it is."
+            return Declined(409, "database-returns", message)
+        if refusal := state.neighbours.why_named(self.body.name):
             return refusal
         names = self.body.nodes
         if not self.body.name or not names or len(set(names)) != len(names):
-            sentence = "A cluster needs a name and at least one node, each named once."
-            return Declined(422, "bad-cluster", sentence)
+            message = "A cluster needs a name and at least one node, each named once."
+            return Declined(422, "bad-cluster", message)
         timing = self.body.timing
         if timing.delay_s <= 0 or timing.threshold < 1 or not 0 <= timing.drift_rate < 0.5:
-            sentence = (
+            message = (
                 "The timing is off: the delay must be above 0, the threshold at least 1"
                 " and the drift rate 0 to 0.5."
             )
-            return Declined(422, "bad-timing", sentence)
+            return Declined(422, "bad-timing", message)
         for name in names:
-            if refusal := check_available(scene, name):
+            if refusal := check_available(state, name):
                 return refusal
         if refusal := validation_check.check_decided(
-            validation_check.last_of(scene, names), self.body.force
+            validation_check.last_of(state, names), self.body.force
         ):
             return refusal
         mode, witness = _mode_of(self.body)
         if refusal := why_mode_unfit(mode, witness):
             return refusal
-        return None if witness is None else why_place_unfit(scene, witness, names)
+        return None if witness is None else why_place_unfit(state, witness, names)
 
 
 def _mode_of(body: FormCluster) -> tuple[QuorumMode, Witness | None]:
@@ -121,73 +121,75 @@ class Join(RequestPlan):
     node: NodeName
     force: bool = False
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        row = scene.book.view
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        row = core_state.cache.view
         if row is None:
-            sentence = "There is no cluster to join: form one first."
-            return Declined(409, "no-cluster", sentence)
-        if self.node in scene.book.nodes:
-            sentence = f"Node {self.node} belongs to this cluster already: join another one."
-            return Declined(409, "node-exists", sentence)
-        if refusal := check_available(scene, self.node) or check_delay(scene, self.node):
+            message = "There is no cluster to join: form one first."
+            return Declined(409, "no-cluster", message)
+        if self.node in core_state.cache.nodes:
+            message = f"Node {self.node} belongs to this cluster already: join another one."
+            return Declined(409, "node-exists", message)
+        if refusal := check_available(core_state, self.node) or check_delay(core_state, self.node):
             return refusal
-        judged = validation_check.last_of(scene, {*scene.book.nodes, self.node})
+        judged = validation_check.last_of(core_state, {*core_state.cache.nodes, self.node})
         if refusal := validation_check.check_decided(judged, self.force):
             return refusal
-        agent = scene.agents.at(self.node)
+        agent = core_state.agents.at(self.node)
         assert agent is not None
         up = {member.node for member in row.view.members} | {self.node}
-        votes = next_config(scene, weights={self.node: 1}, up=up)
-        if refusal := why_not(scene, votes, present(scene) | {self.node}):
+        votes = next_config(core_state, weights={self.node: 1}, up=up)
+        if refusal := why_not(core_state, votes, present(core_state) | {self.node}):
             return refusal
-        members = tuple(sorted((*row.view.members, as_member(scene, agent)), key=lambda m: m.node))
+        members = tuple(
+            sorted((*row.view.members, as_member(core_state, agent)), key=lambda m: m.node)
+        )
         view = ViewRow(
-            View(next_number(scene), members, votes),
+            View(next_number(core_state), members, votes),
             row.held,
-            scene.term,
+            core_state.term,
             changed=True,
             left=row.left,
         )
-        ids = {known.id for known in scene.book.nodes.values()}
+        ids = {known.id for known in core_state.cache.nodes.values()}
         free = next(number for number in range(1, len(ids) + 2) if number not in ids)
         report, result = validation_check.kept(judged)
         node = NodeRow(
             self.node,
             agent.hello.memory_bytes,
-            joined_at=scene.wall,
+            joined_at=core_state.wall,
             id=free,
             validation=report,
             approval=result,
         )
-        return Draft(
-            relies=(CLUSTER,),
+        return WriteSet(
+            read_set=(CLUSTER,),
             puts=((VIEW, view.data()), (node_key(self.node), node.data())),
-            deletes=(evicted_key(self.node),) if self.node in scene.book.evicted else (),
-            notes=(entries.node_configured(self.node, validation_check.told(judged)),),
+            deletes=(evicted_key(self.node),) if self.node in core_state.cache.evicted else (),
+            log_entries=(entries.node_configured(self.node, validation_check.told(judged)),),
         )
 
 
-def check_available(scene: Scene, node: NodeName) -> Declined | None:
+def check_available(state: CoreState, node: NodeName) -> Declined | None:
     """Why `node` cannot be taken into a cluster now."""
-    if (cluster := scene.neighbours.nodes.get(node)) is not None:
-        sentence = f"Node {node} belongs to the cluster {cluster}: remove it from there first."
-        return Declined(409, "node-taken", sentence)
-    agent = scene.agents.at(node)
+    if (cluster := state.neighbours.nodes.get(node)) is not None:
+        message = f"Node {node} belongs to the cluster {cluster}: remove it from there first."
+        return Declined(409, "node-taken", message)
+    agent = state.agents.at(node)
     if agent is None:
-        sentence = f"Node {node} is not connected: start its agent, or check its name."
-        return Declined(409, "node-unreachable", sentence)
+        message = f"Node {node} is not connected: start its agent, or check its name."
+        return Declined(409, "node-unreachable", message)
     if agent.hello.cluster is not None:
-        sentence = (
+        message = (
             f"Node {node} belongs to cluster {agent.hello.cluster}: "
             "start its agent with an empty state folder first."
         )
-        return Declined(409, "node-taken", sentence)
+        return Declined(409, "node-taken", message)
     if reason := why_unfit(node, agent.installation):
         return Declined(409, "feature-missing", reason)
-    if not is_reachable(scene, agent):
-        sentence = (
+    if not is_reachable(state, agent):
+        message = (
             f"Node {node} is only on networks of role 0 (code 1569), where nobody would hear it:"
             " connect it to a network of the cluster."
         )
-        return Declined(409, "no-cluster-network", sentence)
+        return Declined(409, "no-cluster-network", message)
     return None

@@ -6,9 +6,9 @@ from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.requests import Accepted, Declined, SetInstallation, Unknown
-from coordinator.txn.context import Desk, Tell
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, RequestPlan
+from coordinator.txn.context import CoreContext, LogEvents
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import RequestPlan, WriteSet
 from protocol.installation import Installation
 from protocol.messages import ChangeInstallation, InstallationChanged
 from protocol.names import ClusterId, Incarnation, NodeName
@@ -30,26 +30,26 @@ def why_unfit(node: NodeName, installation: Installation) -> str:
     return f"{lacks}: install it with hvlab sconfig {node}, entry 11."
 
 
-def why_unchanged(scene: Scene, body: SetInstallation) -> Declined | None:
+def why_unchanged(state: CoreState, body: SetInstallation) -> Declined | None:
     """Why a node cannot be set up as somebody wants it."""
-    node, agent = body.node, scene.agents.at(body.node)
+    node, agent = body.node, state.agents.at(body.node)
     if agent is None:
-        sentence = f"Node {node} is not connected: start its agent, or check its name."
-        return Declined(409, "node-unreachable", sentence)
+        message = f"Node {node} is not connected: start its agent, or check its name."
+        return Declined(409, "node-unreachable", message)
     edition = agent.installation.edition
     if body.clustering and not edition.can_cluster:
-        sentence = (
+        message = (
             f"Node {node} runs {edition.full_name}, which has no Failover Clustering feature: "
             "Hyper-V Server, Enterprise and Datacenter have it."
         )
-        return Declined(409, "no-such-feature", sentence)
-    is_member = node in scene.book.nodes or agent.hello.cluster is not None
+        return Declined(409, "no-such-feature", message)
+    is_member = node in state.cache.nodes or agent.hello.cluster is not None
     if body.clustering is False and is_member:
-        sentence = (
+        message = (
             f"Node {node} belongs to a cluster, which needs the Failover Clustering feature there: "
             "evict the node first."
         )
-        return Declined(409, "node-in-cluster", sentence)
+        return Declined(409, "node-in-cluster", message)
     return None
 
 
@@ -62,8 +62,8 @@ class Install(RequestPlan):
     request: RequestId
     body: SetInstallation
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        return why_unchanged(scene, self.body) or Draft()
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        return why_unchanged(core_state, self.body) or WriteSet()
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,8 +76,8 @@ class _Asked:
 class Installations:
     """Nodes are told, and who asked is answered when they have it on their disks."""
 
-    def __init__(self, desk: Desk) -> None:
-        self._desk = desk
+    def __init__(self, context: CoreContext) -> None:
+        self._context = context
         self._asked: dict[int, _Asked] = {}
         self._last = 0
 
@@ -85,16 +85,16 @@ class Installations:
         """A node obeys in the order in which it is told, so what it is told counts from now on: it
         will be so before the node hears that it has joined a cluster.
         """
-        scene, body = self._desk.scene, plan.body
-        agent = scene.agents.at(body.node)
+        state, body = self._context.state, plan.body
+        agent = state.agents.at(body.node)
         if agent is None:
-            self._desk.answer(plan.request, Unknown(f"Node {body.node} is gone: ask again."))
+            self._context.answer(plan.request, Unknown(f"Node {body.node} is gone: ask again."))
             return
         self._last += 1
-        self._asked[self._last] = _Asked(plan.request, agent.incarnation, scene.now + CHANGE_MAX_S)
-        cluster = self._desk.cluster if agent.welcomed else ClusterId("")
-        head = cluster, scene.term, agent.incarnation, self._last
-        self._desk.send(agent, ChangeInstallation(*head, body.clustering, body.ways))
+        self._asked[self._last] = _Asked(plan.request, agent.incarnation, state.now + CHANGE_MAX_S)
+        cluster = self._context.cluster if agent.welcomed else ClusterId("")
+        head = cluster, state.term, agent.incarnation, self._last
+        self._context.send(agent, ChangeInstallation(*head, body.clustering, body.ways))
         self._became(agent, agent.installation.changed(body.clustering, dict(body.ways)))
 
     def told(self, agent: Agent, message: InstallationChanged) -> None:
@@ -103,27 +103,27 @@ class Installations:
             return
         del self._asked[message.request]
         self._became(agent, message.installation)
-        self._desk.answer(asked.request, Accepted({"node": agent.node}))
+        self._context.answer(asked.request, Accepted({"node": agent.node}))
 
     def _became(self, agent: Agent, now: Installation) -> None:
         before, agent.installation = agent.installation, now
         if before.clustering is not now.clustering:
-            note = entries.clustering_installed(agent.node, now.clustering)
-            self._desk.pen.put(Tell((note,)))
+            log_entry = entries.clustering_installed(agent.node, now.clustering)
+            self._context.writer.put(LogEvents((log_entry,)))
 
     def tick(self) -> None:
         """Whoever is silent for too long, or gone, is not waited for."""
-        scene = self._desk.scene
-        lives = {agent.incarnation for agent in scene.agents}
+        state = self._context.state
+        lives = {agent.incarnation for agent in state.agents}
         for number, asked in list(self._asked.items()):
-            if scene.now >= asked.until or asked.life not in lives:
+            if state.now >= asked.until or asked.life not in lives:
                 del self._asked[number]
-                sentence = "The node has not answered, and may have done it: look again."
-                self._desk.answer(asked.request, Unknown(sentence))
+                message = "The node has not answered, and may have done it: look again."
+                self._context.answer(asked.request, Unknown(message))
 
     def give_up(self) -> None:
         for asked in self._asked.values():
-            self._desk.answer(
+            self._context.answer(
                 asked.request, Unknown("The coordinator stopped leading: look again.")
             )
         self._asked.clear()

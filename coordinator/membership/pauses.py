@@ -7,8 +7,8 @@ from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.requests import Declined
 from coordinator.store.rows import node_key
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, InternalPlan, RequestPlan
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
 from protocol.names import NodeName, NodeState, VmName
 
 
@@ -20,20 +20,20 @@ class Pause(RequestPlan):
     node: NodeName
     drain: bool
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        row = scene.book.nodes.get(self.node)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        row = core_state.cache.nodes.get(self.node)
         if row is None:
-            return preconditions.unknown_node(scene, self.node)
-        state = scene.node_state(self.node)
+            return preconditions.unknown_node(core_state, self.node)
+        state = core_state.node_state(self.node)
         if state not in (NodeState.UP, NodeState.PAUSED):
-            sentence = f"Node {self.node} is {state.value}: only a node that is Up can be paused."
-            return Declined(409, f"node-{state.value.lower()}", sentence)
+            message = f"Node {self.node} is {state.value}: only a node that is Up can be paused."
+            return Declined(409, f"node-{state.value.lower()}", message)
         if row.paused and (row.draining or not self.drain):
-            sentence = f"Node {self.node} is paused already: resume it first."
-            return Declined(409, "node-paused", sentence)
+            message = f"Node {self.node} is paused already: resume it first."
+            return Declined(409, "node-paused", message)
         paused = replace(row, paused=True, draining=self.drain)
-        note = entries.node_paused(self.node, self.drain)
-        return Draft(puts=((node_key(self.node), paused.data()),), notes=(note,))
+        log_entry = entries.node_paused(self.node, self.drain)
+        return WriteSet(puts=((node_key(self.node), paused.data()),), log_entries=(log_entry,))
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,16 +43,16 @@ class Resume(RequestPlan):
     request: RequestId
     node: NodeName
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        row = scene.book.nodes.get(self.node)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        row = core_state.cache.nodes.get(self.node)
         if row is None:
-            return preconditions.unknown_node(scene, self.node)
+            return preconditions.unknown_node(core_state, self.node)
         if not row.paused:
-            sentence = f"Node {self.node} is not paused: there is nothing to resume."
-            return Declined(409, "node-not-paused", sentence)
+            message = f"Node {self.node} is not paused: there is nothing to resume."
+            return Declined(409, "node-not-paused", message)
         resumed = replace(row, paused=False, draining=False)
-        note = entries.node_resumed(self.node)
-        return Draft(puts=((node_key(self.node), resumed.data()),), notes=(note,))
+        log_entry = entries.node_resumed(self.node)
+        return WriteSet(puts=((node_key(self.node), resumed.data()),), log_entries=(log_entry,))
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,16 +61,16 @@ class EndDrain(InternalPlan):
 
     node: NodeName
 
-    def draft(self, scene: Scene) -> Draft | None:
-        row = scene.book.nodes.get(self.node)
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        row = core_state.cache.nodes.get(self.node)
         if row is None or not row.draining:
             return None
         ended = replace(row, draining=False)
-        note = entries.drain_ended(self.node, still_on(scene, self.node))
-        return Draft(puts=((node_key(self.node), ended.data()),), notes=(note,))
+        log_entry = entries.drain_ended(self.node, still_on(core_state, self.node))
+        return WriteSet(puts=((node_key(self.node), ended.data()),), log_entries=(log_entry,))
 
 
-def still_on(scene: Scene, node: NodeName) -> tuple[VmName, ...]:
+def still_on(state: CoreState, node: NodeName) -> tuple[VmName, ...]:
     """VMs that run, or are meant to, on `node`."""
-    rows = scene.book.vms.values()
+    rows = state.cache.vms.values()
     return tuple(sorted(vm.name for vm in rows if vm.owner == node and vm.on and vm.live))

@@ -15,8 +15,8 @@ from coordinator.requests import Declined
 from coordinator.store.network_rows import MIGRATION_NETWORKS, network_key
 from coordinator.store.rows import CLUSTER, VIEW, node_key
 from coordinator.store.tombstones import GoneClusterRow, evicted_key, gone_cluster_key
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, RequestPlan
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import RequestPlan, WriteSet
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,53 +27,53 @@ class RemoveAll(RequestPlan):
 
     request: RequestId
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        book = scene.book
-        if book.cluster is None:
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        cache = core_state.cache
+        if cache.cluster is None:
             return Declined(409, "no-cluster", "There is no cluster that could be removed.")
-        if refusal := check_removable(scene):
+        if refusal := check_removable(core_state):
             return refusal
-        gone = GoneClusterRow(book.cluster.id, book.cluster.name, scene.wall)
-        waiting = [node for node in book.evicted if check_delay(scene, node) is not None]
-        deletes = [CLUSTER, VIEW, *map(node_key, book.nodes), *map(network_key, book.networks)]
+        gone = GoneClusterRow(cache.cluster.id, cache.cluster.name, core_state.wall)
+        waiting = [node for node in cache.evicted if check_delay(core_state, node) is not None]
+        deletes = [CLUSTER, VIEW, *map(node_key, cache.nodes), *map(network_key, cache.networks)]
         deletes += map(evicted_key, waiting)
-        deletes += [] if book.migration is None else [MIGRATION_NETWORKS]
-        return Draft(
+        deletes += [] if cache.migration is None else [MIGRATION_NETWORKS]
+        return WriteSet(
             puts=((gone_cluster_key(gone.id), gone.data()),),
             deletes=tuple(deletes),
-            notes=(entries.cluster_removed(gone.name, tuple(sorted(book.nodes))),),
+            log_entries=(entries.cluster_removed(gone.name, tuple(sorted(cache.nodes))),),
         )
 
-    def answer(self, scene: Scene) -> dict[str, object]:
-        return {"cluster": last_removed(scene).name}
+    def answer(self, state: CoreState) -> dict[str, object]:
+        return {"cluster": last_removed(state).name}
 
 
-def check_removable(scene: Scene) -> Declined | None:
+def check_removable(state: CoreState) -> Declined | None:
     """Why the cluster cannot be removed now; what would help first comes first."""
-    book = scene.book
-    if book.vms:
-        names = ", ".join(sorted(book.vms))
-        sentence = f"The cluster still has groups (5937): delete {names} first."
-        return Declined(409, "groups-remain", sentence)
-    witness = None if book.view is None else book.view.view.votes.witness
+    cache = state.cache
+    if cache.vms:
+        names = ", ".join(sorted(cache.vms))
+        message = f"The cluster still has groups (5937): delete {names} first."
+        return Declined(409, "groups-remain", message)
+    witness = None if cache.view is None else cache.view.view.votes.witness
     if witness is not None:
-        sentence = f"The witness {witness.name} has a vote: choose the mode NodeMajority first."
-        return Declined(409, "witness-remains", sentence)
-    if book.disks:
-        names = ", ".join(sorted(row.name for row in book.disks.values()))
-        sentence = f"Disks belong to the cluster: take {names} out of it first."
-        return Declined(409, "disks-remain", sentence)
+        message = f"The witness {witness.name} has a vote: choose the mode NodeMajority first."
+        return Declined(409, "witness-remains", message)
+    if cache.disks:
+        names = ", ".join(sorted(row.name for row in cache.disks.values()))
+        message = f"Disks belong to the cluster: take {names} out of it first."
+        return Declined(409, "disks-remain", message)
     # Until then who held a witness has not set it free for others.
-    if scene.now < scene.calm_until + book.timing.delay_s:
-        sentence = "The votes have changed just now: ask again in some seconds."
-        return Declined(409, "view-pending", sentence)
-    if book.unclosed or scene.validating is not None:
-        what = "A migration is being cleaned up" if book.unclosed else "A validation is running"
+    if state.now < state.calm_until + cache.timing.delay_s:
+        message = "The votes have changed just now: ask again in some seconds."
+        return Declined(409, "view-pending", message)
+    if cache.unclosed or state.validating is not None:
+        what = "A migration is being cleaned up" if cache.unclosed else "A validation is running"
         return Declined(409, "cluster-busy", f"{what}: ask again once it is over.")
     return None
 
 
-def last_removed(scene: Scene) -> GoneClusterRow:
+def last_removed(state: CoreState) -> GoneClusterRow:
     """The cluster whose removal was written last."""
-    gone = scene.book.gone_clusters.values()
-    return max(gone, key=lambda row: scene.book.revision(gone_cluster_key(row.id)))
+    gone = state.cache.gone_clusters.values()
+    return max(gone, key=lambda row: state.cache.revision(gone_cluster_key(row.id)))

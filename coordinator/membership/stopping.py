@@ -14,34 +14,34 @@ from coordinator.quorum import assignment
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries
 from coordinator.store.rows import node_key
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, RequestPlan
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import RequestPlan, WriteSet
 from protocol.names import Member, NodeName
 
 OPERATOR_STOPPED = "an operator has stopped it"
 
 
-def must_give_away(scene: Scene, node: NodeName) -> bool:
+def must_give_away(state: CoreState, node: NodeName) -> bool:
     """Whether the groups of this node have to go elsewhere: an operator has stopped it."""
-    row = scene.book.nodes.get(node)
+    row = state.cache.nodes.get(node)
     return row is not None and row.stopped
 
 
-def why_leaving(scene: Scene, member: Member) -> str:
+def why_leaving(state: CoreState, member: Member) -> str:
     """Why a member goes of its own accord: it is stopped and has nothing left; empty if not so."""
-    if not must_give_away(scene, member.node) or has_groups(scene, member):
+    if not must_give_away(state, member.node) or has_groups(state, member):
         return ""
-    if queries.holds_back(scene, member.incarnation):
+    if queries.holds_back(state, member.incarnation):
         return ""
     return OPERATOR_STOPPED
 
 
-def has_groups(scene: Scene, member: Member) -> bool:
+def has_groups(state: CoreState, member: Member) -> bool:
     """Whether this life still has a VM, or takes part in an attempt."""
-    life, book = member.incarnation, scene.book
-    return any(vm.live and vm.owner_incarnation == life for vm in book.vms.values()) or any(
-        life in (attempt.source_incarnation, attempt.target_incarnation)
-        for attempt in book.unclosed.values()
+    incarnation, cache = member.incarnation, state.cache
+    return any(vm.live and vm.owner_incarnation == incarnation for vm in cache.vms.values()) or any(
+        incarnation in (attempt.source_incarnation, attempt.target_incarnation)
+        for attempt in cache.unclosed.values()
     )
 
 
@@ -52,33 +52,35 @@ class Stop(RequestPlan):
     request: RequestId
     node: NodeName
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        row = scene.book.nodes.get(self.node)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        row = core_state.cache.nodes.get(self.node)
         if row is None:
-            return preconditions.unknown_node(scene, self.node)
+            return preconditions.unknown_node(core_state, self.node)
         if row.stopped:
-            sentence = f"Node {self.node} is stopped already: start it first."
-            return Declined(409, "node-stopped", sentence)
-        refusal = check_votes(scene, self.node) or preconditions.check_idle(scene, self.node)
+            message = f"Node {self.node} is stopped already: start it first."
+            return Declined(409, "node-stopped", message)
+        refusal = check_votes(core_state, self.node) or preconditions.check_idle(
+            core_state, self.node
+        )
         if refusal is not None:
             return refusal
         stopped = replace(row, stopped=True, draining=False)
-        note = entries.node_stopped(self.node)
-        return Draft(puts=((node_key(self.node), stopped.data()),), notes=(note,))
+        log_entry = entries.node_stopped(self.node)
+        return WriteSet(puts=((node_key(self.node), stopped.data()),), log_entries=(log_entry,))
 
-    def answer(self, scene: Scene) -> dict[str, object]:
-        return {"node": self.node, "state": scene.node_state(self.node).value}
+    def answer(self, state: CoreState) -> dict[str, object]:
+        return {"node": self.node, "state": state.node_state(self.node).value}
 
 
-def check_votes(scene: Scene, node: NodeName) -> Declined | None:
+def check_votes(state: CoreState, node: NodeName) -> Declined | None:
     """Without a member the cluster would stop: that is asked for by another word."""
-    if scene.held is None or scene.held.incarnation_of(node) is None:
+    if state.held is None or state.held.incarnation_of(node) is None:
         return None
-    refusal = assignment.would_lose_quorum(scene, node)
+    refusal = assignment.would_lose_quorum(state, node)
     if refusal is None:
         return None
-    sentence = f"{refusal.sentence} To stop all of them, stop the cluster (Stop-Cluster)."
-    return replace(refusal, sentence=sentence)
+    message = f"{refusal.message} To stop all of them, stop the cluster (Stop-Cluster)."
+    return replace(refusal, message=message)
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,16 +90,16 @@ class Start(RequestPlan):
     request: RequestId
     node: NodeName
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        row = scene.book.nodes.get(self.node)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        row = core_state.cache.nodes.get(self.node)
         if row is None:
-            return preconditions.unknown_node(scene, self.node)
+            return preconditions.unknown_node(core_state, self.node)
         if not row.stopped:
-            sentence = f"Node {self.node} is not stopped: there is nothing to start."
-            return Declined(409, "node-not-stopped", sentence)
+            message = f"Node {self.node} is not stopped: there is nothing to start."
+            return Declined(409, "node-not-stopped", message)
         started = replace(row, stopped=False)
-        note = entries.node_started(self.node)
-        return Draft(puts=((node_key(self.node), started.data()),), notes=(note,))
+        log_entry = entries.node_started(self.node)
+        return WriteSet(puts=((node_key(self.node), started.data()),), log_entries=(log_entry,))
 
-    def answer(self, scene: Scene) -> dict[str, object]:
-        return {"node": self.node, "state": scene.node_state(self.node).value}
+    def answer(self, state: CoreState) -> dict[str, object]:
+        return {"node": self.node, "state": state.node_state(self.node).value}

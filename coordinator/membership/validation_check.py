@@ -8,16 +8,16 @@ from collections.abc import Collection
 
 from coordinator.requests import Declined
 from coordinator.store.validation_row import Approval, Judged
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from protocol.names import NodeName
 
 
-def last_of(scene: Scene, nodes: Collection[NodeName]) -> Judged | None:
+def last_of(state: CoreState, nodes: Collection[NodeName]) -> Judged | None:
     """The newest validation that has tested all of these nodes together and came to its end."""
-    known = [row.judged for row in scene.book.validations.values()]
+    known = [row.judged for row in state.cache.validations.values()]
     fitting = [
         one
-        for one in (*known, *scene.neighbours.judged)
+        for one in (*known, *state.neighbours.judged)
         if one is not None and one.nodes.issuperset(nodes)
     ]
     return max(fitting, key=lambda one: one.at, default=None)
@@ -29,11 +29,11 @@ def check_decided(found: Judged | None, force: bool) -> Declined | None:
     """
     if found is None or found.result != Approval.NOT_APPROVED.value or force:
         return None
-    sentence = (
+    message = (
         f"The last validation of these nodes has failed ({found.report}): put right what its report"
         " shows and validate again, or say that they are wanted all the same (force)."
     )
-    return Declined(409, "validation-failed", sentence)
+    return Declined(409, "validation-failed", message)
 
 
 def kept(found: Judged | None) -> tuple[str, str]:

@@ -15,20 +15,20 @@ from coordinator.requests import Declined
 from coordinator.storage.vm import files, requirements
 from coordinator.storage.vm.requirements import check_source
 from coordinator.store.rows import AttemptRow, VmRow
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from protocol.errors import Refused
-from protocol.migration_options import Travel
+from protocol.migration_options import MigrationOptions
 from protocol.names import POLICIES, NodeName, VmName
 
 NOTHING_KEPT: Mapping[NodeName, int] = {}
 
 
-def busy_with(scene: Scene, node: NodeName) -> AttemptRow | None:
+def busy_with(state: CoreState, node: NodeName) -> AttemptRow | None:
     """A migration for whose end `node` waits before it takes part in another: 2008 R2 allows one at
     a time.
     """
-    attempts = taking_part(scene, node)
-    return attempts[0] if len(attempts) >= options.places(scene.book) else None
+    attempts = taking_part(state, node)
+    return attempts[0] if len(attempts) >= options.places(state.cache) else None
 
 
 def check_policy(policy: str) -> Declined | None:
@@ -38,19 +38,19 @@ def check_policy(policy: str) -> Declined | None:
     name = policy.partition(":")[0]
     if not policy or name.lower() in POLICIES or "." in name:
         return None
-    sentence = (
+    message = (
         f"There is no migration policy {name!r}: choose one of {', '.join(POLICIES)}, or a node's"
         " own by its name with a dot."
     )
-    return Declined(422, "unknown-policy", sentence)
+    return Declined(422, "unknown-policy", message)
 
 
 def there_already(vm: VmRow) -> Declined:
-    sentence = f"VM {vm.name} is on node {vm.owner} already: choose another node."
-    return Declined(409, "same-node", sentence)
+    message = f"VM {vm.name} is on node {vm.owner} already: choose another node."
+    return Declined(409, "same-node", message)
 
 
-def check_travel(travel: Travel) -> Declined | None:
+def check_travel(travel: MigrationOptions) -> Declined | None:
     """Why nobody can let pages travel so."""
     try:
         travel.refuse()
@@ -60,76 +60,76 @@ def check_travel(travel: Travel) -> Declined | None:
 
 
 def check_place(
-    scene: Scene, node: NodeName, kept: Mapping[NodeName, int] = NOTHING_KEPT
+    state: CoreState, node: NodeName, kept: Mapping[NodeName, int] = NOTHING_KEPT
 ) -> Declined | None:
     """Why `node` cannot take part in one more migration; `kept` places are for others."""
-    places = options.places(scene.book)
-    attempt = busy_with(scene, node)
+    places = options.places(state.cache)
+    attempt = busy_with(state, node)
     if attempt is not None:
         many = "one" if places == 1 else str(places)
-        sentence = (
+        message = (
             f"Node {node} takes part in migration attempt {attempt.id} of VM {attempt.vm}, and a"
             f" node takes part in {many} at a time: wait for its end."
         )
-        return Declined(409, "node-busy", sentence)
-    if kept.get(node) and len(taking_part(scene, node)) + kept[node] >= places:
-        sentence = f"Node {node} is kept for a migration that waits before this one: wait, too."
-        return Declined(409, "node-busy", sentence)
+        return Declined(409, "node-busy", message)
+    if kept.get(node) and len(taking_part(state, node)) + kept[node] >= places:
+        message = f"Node {node} is kept for a migration that waits before this one: wait, too."
+        return Declined(409, "node-busy", message)
     return None
 
 
 def check_target(
-    scene: Scene, vm: VmRow, target: NodeName, kept: Mapping[NodeName, int] = NOTHING_KEPT
+    state: CoreState, vm: VmRow, target: NodeName, kept: Mapping[NodeName, int] = NOTHING_KEPT
 ) -> Declined | None:
     """Why `vm` cannot go to `target` now."""
     if target == vm.owner:
         return there_already(vm)
-    if refusal := requirements.check_may_leave(scene, vm):
+    if refusal := requirements.check_may_leave(state, vm):
         return refusal
-    if refusal := check_receiving(scene, target) or check_place(scene, target, kept):
+    if refusal := check_receiving(state, target) or check_place(state, target, kept):
         return refusal
-    if not scene.book.group(vm.name).may_be_on(target):
-        sentence = f"Node {target} is no possible owner of {vm.name}: choose one that is."
-        return Declined(409, "not-possible-owner", sentence)
-    if refusal := switches.check(scene, target, vm.name, vm.spec):
+    if not state.cache.group(vm.name).may_be_on(target):
+        message = f"Node {target} is no possible owner of {vm.name}: choose one that is."
+        return Declined(409, "not-possible-owner", message)
+    if refusal := switches.check(state, target, vm.name, vm.spec):
         return refusal
-    if refusal := processors.check(scene, target, vm):
+    if refusal := processors.check(state, target, vm):
         return refusal
-    if refusal := files.check_reached(scene, target, vm.spec):
+    if refusal := files.check_reached(state, target, vm.spec):
         return refusal
-    if free_bytes(scene, target) < vm.spec.memory_bytes:
-        return too_little(scene, target, vm.spec.memory_bytes)
+    if free_bytes(state, target) < vm.spec.memory_bytes:
+        return too_little(state, target, vm.spec.memory_bytes)
     return None
 
 
 def migration_target(
-    scene: Scene,
+    state: CoreState,
     vm: VmName,
     target: NodeName | None,
     kept: Mapping[NodeName, int] = NOTHING_KEPT,
 ) -> tuple[VmRow, NodeName] | Declined:
     """The checks of S1 and S2, in the order in which a person would want to hear of them."""
-    row = scene.book.vms.get(vm)
+    row = state.cache.vms.get(vm)
     if row is None:
-        return unknown_vm(scene, vm)
-    if target is not None and target not in scene.book.nodes:
-        return unknown_node(scene, target)
+        return unknown_vm(state, vm)
+    if target is not None and target not in state.cache.nodes:
+        return unknown_node(state, target)
     if target is not None and target == row.owner and row.live:
-        return check_source(scene, row) or check_target(scene, row, target) or (row, target)
-    if refusal := check_source(scene, row) or check_place(scene, row.owner, kept):
+        return check_source(state, row) or check_target(state, row, target) or (row, target)
+    if refusal := check_source(state, row) or check_place(state, row.owner, kept):
         return refusal
-    if refusal := requirements.check_may_leave(scene, row):
+    if refusal := requirements.check_may_leave(state, row):
         return refusal
     if target is not None:
-        return check_target(scene, row, target, kept) or (row, target)
-    busy = {node for node in scene.book.nodes if check_place(scene, node, kept) is not None}
-    away = files.without_volumes(scene, row.spec) | processors.without(scene, row.spec)
+        return check_target(state, row, target, kept) or (row, target)
+    busy = {node for node in state.cache.nodes if check_place(state, node, kept) is not None}
+    away = files.without_volumes(state, row.spec) | processors.without(state, row.spec)
     away |= {row.owner}
-    group, size = scene.book.group(vm), row.spec.memory_bytes
-    chosen = best_node(scene, size, busy | away, None, group)
+    group, size = state.cache.group(vm), row.spec.memory_bytes
+    chosen = best_node(state, size, busy | away, None, group)
     if chosen is not None:
         return row, chosen
-    later = best_node(scene, size, away, None, group)
-    refusal = None if later is None else check_place(scene, later, kept)
-    refusal = refusal or switches.check_anywhere(scene, vm, row.spec, row.owner)
-    return refusal or processors.check_anywhere(scene, row) or no_room(scene, size)
+    later = best_node(state, size, away, None, group)
+    refusal = None if later is None else check_place(state, later, kept)
+    refusal = refusal or switches.check_anywhere(state, vm, row.spec, row.owner)
+    return refusal or processors.check_anywhere(state, row) or no_room(state, size)

@@ -14,10 +14,10 @@ from coordinator.store.disk_rows import disk_key
 from coordinator.store.prediction_row import Prediction
 from coordinator.store.queue_rows import QueuedRow, queued_key
 from coordinator.store.rows import VIEW, AttemptRow, VmRow, attempt_key, vm_key
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, InternalPlan, RequestPlan
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
 from protocol.messages import Part, RoundRecord
-from protocol.migration_options import Travel
+from protocol.migration_options import MigrationOptions
 from protocol.names import (
     AttemptId,
     Decision,
@@ -31,15 +31,15 @@ from protocol.names import (
 )
 
 
-def next_id(scene: Scene) -> AttemptId:
+def next_id(state: CoreState) -> AttemptId:
     """Above every id that was given out, also those that the store lost (a restored backup)."""
-    heard = [told for agent in scene.agents if agent.welcomed for told in agent.attempts]
-    return AttemptId(max(scene.book.counter.attempts, *heard, 0) + 1)
+    heard = [told for agent in state.agents if agent.welcomed for told in agent.attempts]
+    return AttemptId(max(state.cache.counter.attempts, *heard, 0) + 1)
 
 
-def begun(scene: Scene, row: AttemptRow, vm: VmRow, node: NodeName) -> Draft:
+def begun(state: CoreState, row: AttemptRow, vm: VmRow, node: NodeName) -> WriteSet:
     """S2 is done: the attempt is of these two lives, at the rates of this moment."""
-    target = scene.agents.at(node)
+    target = state.agents.at(node)
     assert target is not None
     row = replace(
         row,
@@ -48,17 +48,17 @@ def begun(scene: Scene, row: AttemptRow, vm: VmRow, node: NodeName) -> Draft:
         target=node,
         target_incarnation=target.incarnation,
         epoch=vm.epoch,
-        asked_at=scene.wall,
-        travel=options.limited(scene, row.travel, vm.owner, node),
-        rates=options.network_rates(scene),
+        asked_at=state.wall,
+        travel=options.limited(state, row.travel, vm.owner, node),
+        rates=options.network_rates(state),
     )
-    return Draft(
-        relies=(VIEW,),
+    return WriteSet(
+        read_set=(VIEW,),
         puts=(
             (attempt_key(row.id), row.data()),
             (vm_key(vm.name), replace(vm, attempt=row.id).data()),
         ),
-        notes=(
+        log_entries=(
             entries.group_moving(vm.name, row.id, vm.owner, node, vm.epoch),
             entries.migration_started(vm.name, row.id, vm.owner, node, vm.epoch),
         ),
@@ -82,39 +82,41 @@ class Open(RequestPlan):
     priority: Priority | None = None
     because: str = ""
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        if scene.book.cluster is None:
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        if core_state.cache.cluster is None:
             return Declined(409, "no-cluster", "There is no cluster yet: form one first.")
-        travel = options.chosen(scene.book, self.travel)
+        travel = options.chosen(core_state.cache, self.travel)
         off = admission.check_policy(self.policy) or admission.check_travel(travel)
         if off is not None:
-            travel = options.usual(scene.book)  # no row keeps what nobody can carry out
-        checked = off or self._checked(scene)
+            travel = options.usual(core_state.cache)  # no row keeps what nobody can carry out
+        checked = off or self._checked(core_state)
         if not isinstance(checked, Declined):
-            new = self._row(scene, travel)
-            return replace(begun(scene, new, *checked), attempt=new.id)
+            new = self._row(core_state, travel)
+            return replace(begun(core_state, new, *checked), attempt=new.id)
         if self.priority is not None and checked.code in queue.WAITS:
-            return self._queued(scene, travel, self.priority, checked)
-        return checked if self.request is None else self._refused(scene, travel, checked)
+            return self._queued(core_state, travel, self.priority, checked)
+        return checked if self.request is None else self._refused(core_state, travel, checked)
 
-    def _checked(self, scene: Scene) -> tuple[VmRow, NodeName] | Declined:
+    def _checked(self, state: CoreState) -> tuple[VmRow, NodeName] | Declined:
         kept = admission.NOTHING_KEPT
         if self.priority is not None:
-            if (waits := queue.waiting_for(scene.book, self.vm)) is not None:
-                sentence = (
+            if (waits := queue.waiting_for(state.cache, self.vm)) is not None:
+                message = (
                     f"VM {self.vm} waits for its migration already, attempt {waits.id}: cancel that"
                     " or wait for its end."
                 )
-                return Declined(409, "vm-queued", sentence)
-            kept = queue.kept_by(scene, queue.ahead_of(scene.book, self.priority))
-        return admission.migration_target(scene, self.vm, self.target, kept)
+                return Declined(409, "vm-queued", message)
+            kept = queue.kept_by(state, queue.ahead_of(state.cache, self.priority))
+        return admission.migration_target(state, self.vm, self.target, kept)
 
-    def _row(self, scene: Scene, travel: Travel) -> AttemptRow:
-        row = unbegun(scene, next_id(scene), self.vm, self.target, self.policy, self.verify)
+    def _row(self, state: CoreState, travel: MigrationOptions) -> AttemptRow:
+        row = unbegun(state, next_id(state), self.vm, self.target, self.policy, self.verify)
         return replace(row, travel=travel, priority=self.priority, because=self.because)
 
-    def _queued(self, scene: Scene, travel: Travel, priority: Priority, why: Declined) -> Draft:
-        new = next_id(scene)
+    def _queued(
+        self, state: CoreState, travel: MigrationOptions, priority: Priority, why: Declined
+    ) -> WriteSet:
+        new = next_id(state)
         row = QueuedRow(
             new,
             self.vm,
@@ -123,32 +125,32 @@ class Open(RequestPlan):
             self.verify,
             travel,
             priority,
-            scene.wall,
+            state.wall,
         )
-        return Draft(
+        return WriteSet(
             puts=((queued_key(new), row.data()),),
-            notes=(entries.migration_queued(self.vm, new, priority.value, why.sentence),),
+            log_entries=(entries.migration_queued(self.vm, new, priority.value, why.message),),
             attempt=new,
         )
 
-    def _refused(self, scene: Scene, travel: Travel, why: Declined) -> Draft:
-        row = refused(scene, self._row(scene, travel), why)
-        return Draft(
+    def _refused(self, state: CoreState, travel: MigrationOptions, why: Declined) -> WriteSet:
+        row = refused(state, self._row(state, travel), why)
+        return WriteSet(
             puts=((attempt_key(row.id), row.data()),),
-            notes=(entries.migration_refused(self.vm, row.id, why.sentence),),
+            log_entries=(entries.migration_refused(self.vm, row.id, why.message),),
             attempt=row.id,
             answer=why,
         )
 
 
-def refused(scene: Scene, row: AttemptRow, why: Declined) -> AttemptRow:
+def refused(state: CoreState, row: AttemptRow, why: Declined) -> AttemptRow:
     """The record of one that never began."""
     return replace(
         row,
         decision=Decision.ABORTED,
         outcome=Outcome.REFUSED,
-        reason=why.sentence,
-        ended_at=scene.wall,
+        reason=why.message,
+        ended_at=state.wall,
     )
 
 
@@ -191,11 +193,11 @@ class Commit(InternalPlan):
 
     attempt: AttemptId
 
-    def draft(self, scene: Scene) -> Draft | Declined | None:
-        row = scene.book.attempts.get(self.attempt)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined | None:
+        row = core_state.cache.attempts.get(self.attempt)
         if row is None or row.decision is not Decision.OPEN:
             return None
-        vm = scene.book.vms.get(row.vm)
+        vm = core_state.cache.vms.get(row.vm)
         if (
             vm is None
             or vm.epoch != row.epoch
@@ -203,22 +205,25 @@ class Commit(InternalPlan):
             or vm.owner_incarnation != row.source_incarnation
         ):
             return Declined(409, "vm-moved", f"the source does not own {row.vm} any more")
-        target, life = row.target, row.target_incarnation
-        if target is None or life is None or not scene.may_own(target, life):
+        target, incarnation = row.target, row.target_incarnation
+        if target is None or incarnation is None or not core_state.may_own(target, incarnation):
             return Declined(409, "target-left", f"node {target}, the target, left the membership")
-        if not group_disks.are_with(scene, vm, row):
+        if not group_disks.are_with(core_state, vm, row):
             return Declined(409, "disk-elsewhere", f"node {target} has not the disk of {vm.name}")
         decided = replace(row, decision=Decision.COMMITTED, outcome=Outcome.COMPLETED)
         epoch = Epoch(vm.epoch + 1)
-        moved = replace(vm, owner=target, owner_incarnation=life, epoch=epoch)
-        return Draft(
-            relies=(VIEW, *(disk_key(disk.id) for disk in group_disks.rows_of(scene, vm.spec))),
+        moved = replace(vm, owner=target, owner_incarnation=incarnation, epoch=epoch)
+        return WriteSet(
+            read_set=(
+                VIEW,
+                *(disk_key(disk.id) for disk in group_disks.rows_of(core_state, vm.spec)),
+            ),
             puts=(
                 (attempt_key(row.id), decided.data()),
                 (vm_key(vm.name), moved.data()),
-                *group_puts(scene, seated(scene, scene.book.group(vm.name))),
+                *group_puts(core_state, seated(core_state, core_state.cache.group(vm.name))),
             ),
-            notes=(entries.migration_committed(vm.name, row.id, target, epoch),),
+            log_entries=(entries.migration_committed(vm.name, row.id, target, epoch),),
         )
 
 
@@ -232,47 +237,49 @@ class Abort(RequestPlan):
     seen: Seen = Seen()
     request: RequestId | None = None
 
-    def draft(self, scene: Scene) -> Draft | Declined | None:
-        row = scene.book.attempts.get(self.attempt)
-        if row is None and (waits := scene.book.queued.get(self.attempt)) is not None:
-            return self._not_begun(scene, waits)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined | None:
+        row = core_state.cache.attempts.get(self.attempt)
+        if row is None and (waits := core_state.cache.queued.get(self.attempt)) is not None:
+            return self._not_begun(core_state, waits)
         if row is None or row.decision is not Decision.OPEN:
             return self._too_late(row)
         outcome = Outcome.CANCELLED if self.cancelled else Outcome.FAILED
-        reason = self.reason + group_disks.way_back(scene, row)
+        reason = self.reason + group_disks.way_back(core_state, row)
         decided = aborted(self.seen.into(row), outcome, reason)
         puts = [(attempt_key(row.id), decided.data())]
-        vm = scene.book.vms.get(row.vm)
+        vm = core_state.cache.vms.get(row.vm)
         epoch = row.epoch
         if vm is not None and vm.attempt == row.id and vm.epoch == row.epoch:
             epoch = Epoch(vm.epoch + 1)
             puts.append((vm_key(vm.name), replace(vm, epoch=epoch).data()))
         word = entries.migration_cancelled if self.cancelled else entries.migration_failed
-        note = word(row.vm, row.id, row.source, epoch, reason)
-        return Draft(puts=tuple(puts), notes=(note,))
+        log_entry = word(row.vm, row.id, row.source, epoch, reason)
+        return WriteSet(puts=tuple(puts), log_entries=(log_entry,))
 
-    def _not_begun(self, scene: Scene, waits: QueuedRow) -> Draft:
+    def _not_begun(self, state: CoreState, waits: QueuedRow) -> WriteSet:
         """It waits no more; nobody has to be told."""
         row = replace(
-            queue.as_attempt(scene, waits, self.reason),
+            queue.as_attempt(state, waits, self.reason),
             decision=Decision.ABORTED,
             outcome=Outcome.CANCELLED,
-            ended_at=scene.wall,
+            ended_at=state.wall,
         )
-        note = entries.migration_cancelled(row.vm, row.id, row.source, row.epoch, self.reason)
-        return Draft(
-            puts=((attempt_key(row.id), row.data()),), deletes=(queued_key(row.id),), notes=(note,)
+        log_entry = entries.migration_cancelled(row.vm, row.id, row.source, row.epoch, self.reason)
+        return WriteSet(
+            puts=((attempt_key(row.id), row.data()),),
+            deletes=(queued_key(row.id),),
+            log_entries=(log_entry,),
         )
 
     def _too_late(self, row: AttemptRow | None) -> Declined | None:
         if self.request is None:
             return None
         if row is None:
-            sentence = f"There is no migration attempt {self.attempt}: name one that exists."
-            return Declined(404, "unknown-attempt", sentence)
+            message = f"There is no migration attempt {self.attempt}: name one that exists."
+            return Declined(404, "unknown-attempt", message)
         how = "refused" if row.outcome is Outcome.REFUSED else row.decision.value
-        sentence = f"Attempt {row.id} is {how} already: it cannot be cancelled any more."
-        return Declined(409, "attempt-decided", sentence)
+        message = f"Attempt {row.id} is {how} already: it cannot be cancelled any more."
+        return Declined(409, "attempt-decided", message)
 
 
 @dataclass(frozen=True, slots=True)
@@ -282,11 +289,11 @@ class Keep(InternalPlan):
     attempt: AttemptId
     seen: Seen
 
-    def draft(self, scene: Scene) -> Draft | None:
-        row = scene.book.attempts.get(self.attempt)
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        row = core_state.cache.attempts.get(self.attempt)
         if row is None or row.closed:
             return None
-        return Draft(puts=((attempt_key(row.id), self.seen.into(row).data()),))
+        return WriteSet(puts=((attempt_key(row.id), self.seen.into(row).data()),))
 
 
 @dataclass(frozen=True, slots=True)
@@ -296,13 +303,13 @@ class Close(InternalPlan):
     attempt: AttemptId
     seen: Seen
 
-    def draft(self, scene: Scene) -> Draft | None:
-        row = scene.book.attempts.get(self.attempt)
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        row = core_state.cache.attempts.get(self.attempt)
         if row is None or row.closed or row.decision is Decision.OPEN:
             return None
-        closed = replace(self.seen.into(row), ended_at=scene.wall)
+        closed = replace(self.seen.into(row), ended_at=core_state.wall)
         puts = [(attempt_key(row.id), closed.data())]
-        vm = scene.book.vms.get(row.vm)
+        vm = core_state.cache.vms.get(row.vm)
         if vm is not None and vm.attempt == row.id:
             puts.append((vm_key(vm.name), replace(vm, attempt=None).data()))
-        return Draft(puts=tuple(puts))
+        return WriteSet(puts=tuple(puts))

@@ -13,7 +13,7 @@ from coordinator.migration.predictions import forecast_data
 from coordinator.networks import switches
 from coordinator.storage.vm import files, requirements
 from coordinator.store.rows import VmRow
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from protocol.messages import Figure, Forecast, WritesForecast
 from protocol.names import NodeName, VmName
 
@@ -34,20 +34,20 @@ class DrainForecast:
         self._told: dict[VmName, Forecast] = {}
         self._stays: dict[VmName, str] = {}
 
-    def place(self, scene: Scene, vm: VmRow) -> NodeName | None:
+    def place(self, state: CoreState, vm: VmRow) -> NodeName | None:
         """Where it would go as things are; None if it stays."""
-        if refusal := requirements.check_may_leave(scene, vm):
-            self.stays(vm.name, refusal.sentence)
+        if refusal := requirements.check_may_leave(state, vm):
+            self.stays(vm.name, refusal.message)
             return None
-        avoid = files.without_volumes(scene, vm.spec) | processors.without(scene, vm.spec)
+        avoid = files.without_volumes(state, vm.spec) | processors.without(state, vm.spec)
         avoid |= {self.node}
-        group = scene.book.group(vm.name)
-        target = best_node(scene, vm.spec.memory_bytes, avoid, None, group)
+        group = state.cache.group(vm.name)
+        target = best_node(state, vm.spec.memory_bytes, avoid, None, group)
         if target is None:
-            why = switches.check_anywhere(scene, vm.name, vm.spec, self.node)
-            why = why or processors.check_anywhere(scene, vm)
-            sentence = f"No node that is Up has {vm.spec.memory_bytes} bytes of memory free."
-            self.stays(vm.name, why.sentence if why else sentence)
+            why = switches.check_anywhere(state, vm.name, vm.spec, self.node)
+            why = why or processors.check_anywhere(state, vm)
+            message = f"No node that is Up has {vm.spec.memory_bytes} bytes of memory free."
+            self.stays(vm.name, why.message if why else message)
             return None
         self._order.append(vm.name)
         self._targets[vm.name] = target

@@ -24,11 +24,11 @@ from coordinator.requests import Accepted, Declined, EstimateDrain, EstimateVm, 
 from coordinator.storage.vm import requirements
 from coordinator.store.prediction_row import Prediction
 from coordinator.store.rows import AttemptRow, VmRow, attempt_key
-from coordinator.txn.context import Desk
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, InternalPlan, RequestPlan
+from coordinator.txn.context import CoreContext
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
 from protocol.messages import SampleWrites, WayAhead, Window, WritesForecast
-from protocol.migration_options import Travel
+from protocol.migration_options import MigrationOptions
 from protocol.names import AttemptId, NodeName, VmName
 
 PATIENCE_S = 10.0
@@ -48,16 +48,16 @@ class Estimate(RequestPlan):
     request: RequestId
     body: EstimateVm | EstimateDrain
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        if scene.book.cluster is None:
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        if core_state.cache.cluster is None:
             return Declined(409, "no-cluster", "There is no cluster yet: form one first.")
         body = self.body
         refusal = (
-            check_drain(scene, body.node)
+            check_drain(core_state, body.node)
             if isinstance(body, EstimateDrain)
-            else check_vm(scene, body)
+            else check_vm(core_state, body)
         )
-        return refusal or Draft()
+        return refusal or WriteSet()
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,12 +67,12 @@ class Foretell(InternalPlan):
     attempt: AttemptId
     predicted: Prediction
 
-    def draft(self, scene: Scene) -> Draft | None:
-        row = scene.book.attempts.get(self.attempt)
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        row = core_state.cache.attempts.get(self.attempt)
         if row is None or row.predicted is not None:
             return None
         told = replace(row, predicted=self.predicted)
-        return Draft(puts=((attempt_key(row.id), told.data()),))
+        return WriteSet(puts=((attempt_key(row.id), told.data()),))
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,7 +114,7 @@ class Watched:
 class Estimates:
     """All questions that are open, and the last answer about each VM."""
 
-    desk: Desk
+    context: CoreContext
     asked: dict[int, Asked] = field(default_factory=dict)
     drains: dict[RequestId, DrainForecast] = field(default_factory=dict)
     watched: dict[VmName, Watched] = field(default_factory=dict)
@@ -124,49 +124,51 @@ class Estimates:
 
     def attempt_opened(self, row: AttemptRow) -> None:
         """While the target makes room nothing else happens, so watching costs no time."""
-        vm = self.desk.scene.book.vms.get(row.vm)
-        if not self.desk.scene.config.forecasts or vm is None:
+        vm = self.context.state.cache.vms.get(row.vm)
+        if not self.context.state.config.forecasts or vm is None:
             return
         way = self._way(vm, row.target, row.travel)
-        policies = (row.policy or self.desk.scene.config.policy,)
+        policies = (row.policy or self.context.state.config.policy,)
         self._ask(ForAttempt(row.id), vm, way, policies, row.travel, ATTEMPT_WINDOW_S)
 
     def begin(self, plan: Estimate) -> None:
         """The checks have passed."""
-        scene, body = self.desk.scene, plan.body
+        state, body = self.context.state, plan.body
         if isinstance(body, EstimateDrain):
             self._begin_drain(plan.request, body)
             return
-        vm = scene.book.vms[body.vm]
-        target = body.target or placed(scene, vm)
-        travel = options.limited(scene, options.chosen(scene.book, body.travel), *_some(vm, target))
+        vm = state.cache.vms[body.vm]
+        target = body.target or placed(state, vm)
+        travel = options.limited(
+            state, options.chosen(state.cache, body.travel), *_some(vm, target)
+        )
         policies = (body.policy,) if body.policy else ()
         way, why = self._way(vm, target, travel), ForOperator(plan.request, target)
         longest_s = body.window_s or _first_pass_s(vm, way, travel)
         if not self._ask(why, vm, way, policies, travel, longest_s):
-            self.desk.answer(plan.request, preconditions.source_away(vm))
+            self.context.answer(plan.request, preconditions.source_away(vm))
 
     def _begin_drain(self, request: RequestId, body: EstimateDrain) -> None:
-        scene = self.desk.scene
-        forecast = self.drains[request] = DrainForecast(body.node, options.places(scene.book))
-        for name in still_on(scene, body.node):
-            vm = scene.book.vms[name]
-            target = forecast.place(scene, vm)
+        state = self.context.state
+        forecast = self.drains[request] = DrainForecast(body.node, options.places(state.cache))
+        for name in still_on(state, body.node):
+            vm = state.cache.vms[name]
+            target = forecast.place(state, vm)
             if target is None:
                 continue
-            travel = options.limited(scene, options.usual(scene.book), *_some(vm, target))
-            way, policies = self._way(vm, target, travel), (scene.config.policy,)
+            travel = options.limited(state, options.usual(state.cache), *_some(vm, target))
+            way, policies = self._way(vm, target, travel), (state.config.policy,)
             if self._ask(ForDrain(request), vm, way, policies, travel, DRAIN_WINDOW_S):
-                limit = rate_limit(scene, vm.owner, target, travel)
+                limit = rate_limit(state, vm.owner, target, travel)
                 forecast.wait_for(vm.name, way.setup_s.likely, is_limited=limit > 0)
             else:
-                forecast.stays(vm.name, preconditions.source_away(vm).sentence)
+                forecast.stays(vm.name, preconditions.source_away(vm).message)
         self._drain_told(request)
 
-    def _way(self, vm: VmRow, target: NodeName | None, travel: Travel) -> WayAhead:
-        scene = self.desk.scene
-        way = way_ahead(scene, vm.owner, target, vm.spec.memory_bytes, travel)
-        return replace(way, savings=savings(scene, vm, target, travel))
+    def _way(self, vm: VmRow, target: NodeName | None, travel: MigrationOptions) -> WayAhead:
+        state = self.context.state
+        way = way_ahead(state, vm.owner, target, vm.spec.memory_bytes, travel)
+        return replace(way, savings=savings(state, vm, target, travel))
 
     def _ask(
         self,
@@ -174,27 +176,27 @@ class Estimates:
         vm: VmRow,
         way: WayAhead,
         policies: tuple[str, ...],
-        travel: Travel,
+        travel: MigrationOptions,
         longest_s: float,
     ) -> bool:
         """False if the node with the VM is not there."""
-        scene = self.desk.scene
-        agent = scene.agents.living(vm.owner, vm.owner_incarnation)
+        state = self.context.state
+        agent = state.agents.living(vm.owner, vm.owner_incarnation)
         if agent is None:
             return False
         self.number += 1
-        until = scene.now + PATIENCE_S + PASSES * longest_s
+        until = state.now + PATIENCE_S + PASSES * longest_s
         self.asked[self.number] = Asked(why, vm.name, vm.owner, way, until)
         known = self._known(vm.name)
-        to = (self.desk.cluster, scene.term, agent.incarnation, self.number, vm.name, vm.epoch)
-        self.desk.send(agent, SampleWrites(*to, policies, way, longest_s, travel, known))
+        to = (self.context.cluster, state.term, agent.incarnation, self.number, vm.name, vm.epoch)
+        self.context.send(agent, SampleWrites(*to, policies, way, longest_s, travel, known))
         return True
 
     def _known(self, vm: VmName) -> tuple[Window, ...]:
         """By its last migration, or by a watch that was later."""
         if (watched := self.watched.get(vm)) is None:
-            return written_before(self.desk.scene, vm)
-        return written_before(self.desk.scene, vm, watched.since) or watched.windows
+            return written_before(self.context.state, vm)
+        return written_before(self.context.state, vm, watched.since) or watched.windows
 
     # ---- what comes of it
 
@@ -205,16 +207,16 @@ class Estimates:
             return None  # of another leader, or given up
         del self.asked[message.request]
         if message.windows and not isinstance(asked.why, ForAttempt):
-            since = max(self.desk.scene.book.attempts, default=0) + 1
+            since = max(self.context.state.cache.attempts, default=0) + 1
             self.watched[message.vm] = Watched(message.windows, since)
         match asked.why:
             case ForAttempt(attempt):
                 prediction = Prediction.of(message, asked.way)
                 return None if prediction is None else (attempt, prediction)
             case ForOperator(request, target) if message.reason:
-                self.desk.answer(request, Declined(409, "not-sampled", message.reason))
+                self.context.answer(request, Declined(409, "not-sampled", message.reason))
             case ForOperator(request, target):
-                self.desk.answer(request, Accepted(estimate_data(asked, target, message)))
+                self.context.answer(request, Accepted(estimate_data(asked, target, message)))
             case ForDrain(request):
                 self.drains[request].told(asked.vm, message)
                 self._drain_told(request)
@@ -224,37 +226,37 @@ class Estimates:
         forecast = self.drains[request]
         if not forecast.waits:
             del self.drains[request]
-            self.desk.answer(request, Accepted(forecast.data()))
+            self.context.answer(request, Accepted(forecast.data()))
 
     def tick(self) -> None:
         """A node that does not answer is not waited for."""
-        now = self.desk.scene.now
+        now = self.context.state.now
         for number, asked in list(self.asked.items()):
             if now < asked.until:
                 continue
             del self.asked[number]
-            sentence = f"Node {asked.node} has not said in time what {asked.vm} writes: ask again."
+            message = f"Node {asked.node} has not said in time what {asked.vm} writes: ask again."
             match asked.why:
                 case ForOperator(request):
-                    self.desk.answer(request, Declined(503, "not-sampled", sentence))
+                    self.context.answer(request, Declined(503, "not-sampled", message))
                 case ForDrain(request):
-                    self.drains[request].stays(asked.vm, sentence)
+                    self.drains[request].stays(asked.vm, message)
                     self._drain_told(request)
                 case ForAttempt():
                     pass
 
     def give_up(self) -> None:
         """This coordinator leads no more."""
-        sentence = "The coordinator stopped leading meanwhile: ask again."
+        message = "The coordinator stopped leading meanwhile: ask again."
         waiting = {a.why.request for a in self.asked.values() if isinstance(a.why, ForOperator)}
         for request in sorted({*waiting, *self.drains}):
-            self.desk.answer(request, Unknown(sentence))
+            self.context.answer(request, Unknown(message))
         self.asked.clear()
         self.drains.clear()
         self.watched.clear()
 
 
-def _first_pass_s(vm: VmRow, way: WayAhead, travel: Travel) -> float:
+def _first_pass_s(vm: VmRow, way: WayAhead, travel: MigrationOptions) -> float:
     """So long the guest writes before any page is sent again: what is seen of less is guessed."""
     speed = way.wire_bytes_per_s.likely
     if travel.rate_bytes_per_s:
@@ -265,45 +267,45 @@ def _first_pass_s(vm: VmRow, way: WayAhead, travel: Travel) -> float:
 # ---- checks
 
 
-def check_vm(scene: Scene, body: EstimateVm) -> Declined | None:
+def check_vm(state: CoreState, body: EstimateVm) -> Declined | None:
     """Why nothing can be said of this migration."""
-    vm = scene.book.vms.get(body.vm)
+    vm = state.cache.vms.get(body.vm)
     if vm is None:
-        return preconditions.unknown_vm(scene, body.vm)
-    travel = options.chosen(scene.book, body.travel)
+        return preconditions.unknown_vm(state, body.vm)
+    travel = options.chosen(state.cache, body.travel)
     off = admission.check_policy(body.policy) or admission.check_travel(travel)
     if off is not None:
         return off
     if not (vm.on and vm.live) or vm.failed:
-        sentence = f"VM {vm.name} is Offline: nothing is written. Start it first."
-        return Declined(409, "vm-off", sentence)
-    if refusal := requirements.check_source(scene, vm):
+        message = f"VM {vm.name} is Offline: nothing is written. Start it first."
+        return Declined(409, "vm-off", message)
+    if refusal := requirements.check_source(state, vm):
         return refusal
-    return None if body.target is None else check_target(scene, vm, body.target)
+    return None if body.target is None else check_target(state, vm, body.target)
 
 
-def check_target(scene: Scene, vm: VmRow, target: NodeName) -> Declined | None:
-    if target not in scene.book.nodes:
-        return preconditions.unknown_node(scene, target)
+def check_target(state: CoreState, vm: VmRow, target: NodeName) -> Declined | None:
+    if target not in state.cache.nodes:
+        return preconditions.unknown_node(state, target)
     if target == vm.owner:
         return admission.there_already(vm)
-    return vm_checks.check_receiving(scene, target) or processors.check(scene, target, vm)
+    return vm_checks.check_receiving(state, target) or processors.check(state, target, vm)
 
 
-def check_drain(scene: Scene, node: NodeName) -> Declined | None:
-    if node not in scene.book.nodes:
-        return preconditions.unknown_node(scene, node)
-    if scene.agents.at(node) is None:
-        sentence = f"Node {node} is not connected to the coordinator: wait until it is."
-        return Declined(409, "node-unreachable", sentence)
+def check_drain(state: CoreState, node: NodeName) -> Declined | None:
+    if node not in state.cache.nodes:
+        return preconditions.unknown_node(state, node)
+    if state.agents.at(node) is None:
+        message = f"Node {node} is not connected to the coordinator: wait until it is."
+        return Declined(409, "node-unreachable", message)
     return None
 
 
-def placed(scene: Scene, vm: VmRow) -> NodeName | None:
+def placed(state: CoreState, vm: VmRow) -> NodeName | None:
     """Where placement would move it; None where there is no room now."""
-    group = scene.book.group(vm.name)
-    avoid = processors.without(scene, vm.spec) | {vm.owner}
-    return best_node(scene, vm.spec.memory_bytes, avoid, None, group)
+    group = state.cache.group(vm.name)
+    avoid = processors.without(state, vm.spec) | {vm.owner}
+    return best_node(state, vm.spec.memory_bytes, avoid, None, group)
 
 
 def _some(vm: VmRow, target: NodeName | None) -> tuple[NodeName, ...]:

@@ -12,17 +12,17 @@ from coordinator.requests import Declined
 from coordinator.store.group_properties import NONE
 from coordinator.store.group_rows import GroupRow
 from coordinator.store.rows import VmRow, vm_key
-from coordinator.txn.context import Desk
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, InternalPlan
+from coordinator.txn.context import CoreContext
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import InternalPlan, WriteSet
 from protocol.names import NodeName, Verify, VmName
 
 AGAIN_S = 300.0
 """After a migration that failed, the next try waits so long."""
 
 
-def local_hour(scene: Scene) -> int:
-    return int((scene.wall + scene.config.local_offset_s) // 3600) % 24
+def local_hour(state: CoreState) -> int:
+    return int((state.wall + state.config.local_offset_s) // 3600) % 24
 
 
 def in_window(start: int, end: int, hour: int) -> bool:
@@ -39,7 +39,7 @@ def in_window(start: int, end: int, hour: int) -> bool:
     return hour >= start or hour < end
 
 
-def called_back_to(scene: Scene, vm: VmRow, group: GroupRow, hour: int) -> NodeName | None:
+def called_back_to(state: CoreState, vm: VmRow, group: GroupRow, hour: int) -> NodeName | None:
     """The best preferred owner that came after the group got its node, and is better than that."""
     if not group.number("AutoFailbackType") or not group.preferred:
         return None
@@ -48,11 +48,11 @@ def called_back_to(scene: Scene, vm: VmRow, group: GroupRow, hour: int) -> NodeN
         return None
     preferred = group.preferred
     rank = preferred.index(vm.owner) if vm.owner in preferred else len(preferred)
-    found = set(fitting(scene, vm.spec.memory_bytes, group))
+    found = set(fitting(state, vm.spec.memory_bytes, group))
     if vm.live:
-        found -= processors.without(scene, vm.spec)
+        found -= processors.without(state, vm.spec)
     for node in preferred[:rank]:
-        agent = scene.agents.at(node)
+        agent = state.agents.at(node)
         if node in found and agent is not None and agent.incarnation not in group.passed:
             return node
     return None
@@ -65,41 +65,44 @@ class BringBack(InternalPlan):
     vm: VmName
     node: NodeName
 
-    def draft(self, scene: Scene) -> Draft | None:
-        vm = scene.book.vms.get(self.vm)
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        vm = core_state.cache.vms.get(self.vm)
         if vm is None or vm.live or vm.attempt is not None or vm.owner == self.node:
             return None
         row = replace(vm, owner=self.node)
-        group = seated(scene, scene.book.group(vm.name))
-        note = entries.group_moved(vm.name, vm.owner, self.node, "a preferred owner came back")
-        return Draft(puts=((vm_key(vm.name), row.data()), *group_puts(scene, group)), notes=(note,))
+        group = seated(core_state, core_state.cache.group(vm.name))
+        log_entry = entries.group_moved(vm.name, vm.owner, self.node, "a preferred owner came back")
+        return WriteSet(
+            puts=((vm_key(vm.name), row.data()), *group_puts(core_state, group)),
+            log_entries=(log_entry,),
+        )
 
 
 class Failback:
-    def __init__(self, desk: Desk) -> None:
-        self._desk = desk
+    def __init__(self, context: CoreContext) -> None:
+        self._context = context
         self._tried: dict[VmName, float] = {}
 
     def tick(self) -> None:
         """Only groups that were ever configured have a row, and only they can go back."""
-        scene = self._desk.scene
-        hour = local_hour(scene)
-        for name, group in sorted(scene.book.groups.items()):
-            vm = scene.book.vms.get(name)
-            if vm is None or scene.now < self._tried.get(name, 0.0):
+        state = self._context.state
+        hour = local_hour(state)
+        for name, group in sorted(state.cache.groups.items()):
+            vm = state.cache.vms.get(name)
+            if vm is None or state.now < self._tried.get(name, 0.0):
                 continue
-            node = called_back_to(scene, vm, group, hour)
+            node = called_back_to(state, vm, group, hour)
             if node is not None:
                 self._go(vm, node)
 
     def _go(self, vm: VmRow, node: NodeName) -> None:
-        scene, pen = self._desk.scene, self._desk.pen
+        state, writer = self._context.state, self._context.writer
         if not vm.live:
             if not vm.on or vm.failed:
-                pen.put(BringBack(vm.name, node))
+                writer.put(BringBack(vm.name, node))
             return
-        if isinstance(admission.migration_target(scene, vm.name, node), Declined):
+        if isinstance(admission.migration_target(state, vm.name, node), Declined):
             return
-        self._tried[vm.name] = scene.now + AGAIN_S
+        self._tried[vm.name] = state.now + AGAIN_S
         because = f"node {node}, an owner that it prefers, is back"
-        pen.put(Open(None, vm.name, node, scene.config.policy, Verify.OFF, because=because))
+        writer.put(Open(None, vm.name, node, state.config.policy, Verify.OFF, because=because))

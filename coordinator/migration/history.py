@@ -11,9 +11,9 @@ from coordinator.migration import options
 from coordinator.migration.records import rate_bytes_per_s
 from coordinator.networks.networks import migration_networks
 from coordinator.store.rows import AttemptRow
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from protocol.messages import Spread, WayAhead, Window
-from protocol.migration_options import Compress, Marking, Travel
+from protocol.migration_options import Compress, Marking, MigrationOptions
 from protocol.names import PAGE_BYTES, Member, NetworkName, NodeName, Outcome, VmName
 
 LOOKED_AT = 8
@@ -48,13 +48,17 @@ def usual_setup_s(memory_bytes: int) -> float:
 
 
 def way_ahead(
-    scene: Scene, source: NodeName, target: NodeName | None, memory_bytes: int, travel: Travel
+    state: CoreState,
+    source: NodeName,
+    target: NodeName | None,
+    memory_bytes: int,
+    travel: MigrationOptions,
 ) -> WayAhead:
     """What to expect of a migration of so much memory from `source` to `target`."""
-    rows, words = known(scene, source, target)
-    limit = rate_limit(scene, source, target, travel)
+    rows, words = known(state, source, target)
+    limit = rate_limit(state, source, target, travel)
     unknown = UNKNOWN_ENCRYPTED if travel.encrypted else UNKNOWN_WIRE
-    wire, basis = _wire(_alike(rows, travel), _used_shares(done(scene)), limit, words, unknown)
+    wire, basis = _wire(_alike(rows, travel), _used_shares(done(state)), limit, words, unknown)
     usual_s = usual_setup_s(memory_bytes)
     setup = spread_of([_setup(row) for row in rows], SETUP, noise=0.2)
     return WayAhead(
@@ -66,11 +70,11 @@ def way_ahead(
     )
 
 
-def written_before(scene: Scene, vm: VmName, since: int = 0) -> tuple[Window, ...]:
+def written_before(state: CoreState, vm: VmName, since: int = 0) -> tuple[Window, ...]:
     """What the guest of `vm` wrote while it was moved last: in its first round, and when it was
     watched for the forecast. Nothing if that was before attempt `since`.
     """
-    for number, row in sorted(scene.book.attempts.items(), reverse=True):
+    for number, row in sorted(state.cache.attempts.items(), reverse=True):
         if number < since:
             break
         if row.vm != vm or row.outcome is not Outcome.COMPLETED or not row.rounds:
@@ -86,20 +90,22 @@ def written_before(scene: Scene, vm: VmName, since: int = 0) -> tuple[Window, ..
     return ()
 
 
-def known(scene: Scene, source: NodeName, target: NodeName | None) -> tuple[list[AttemptRow], str]:
+def known(
+    state: CoreState, source: NodeName, target: NodeName | None
+) -> tuple[list[AttemptRow], str]:
     """The newest completed attempts that are telling, and which they are in words."""
-    rows = done(scene)
+    rows = done(state)
     same = [row for row in rows if {row.source, row.target} == {source, target}]
     if same:
         return same[:LOOKED_AT], f"between {source} and {target}"
     return rows[:LOOKED_AT], "between other nodes"
 
 
-def done(scene: Scene) -> list[AttemptRow]:
+def done(state: CoreState) -> list[AttemptRow]:
     """Completed attempts that went as fast as they could, the newest first."""
     return [
         row
-        for _, row in sorted(scene.book.attempts.items(), reverse=True)
+        for _, row in sorted(state.cache.attempts.items(), reverse=True)
         if row.outcome is Outcome.COMPLETED and row.closed and len(row.rounds) > 1
         if row.blackout_s is not None
         if row.policy.partition(":")[0] not in PACED
@@ -117,7 +123,7 @@ def _used_shares(rows: Sequence[AttemptRow]) -> list[float]:
     return [wire_bytes_per_s(row) / rate_bytes_per_s(row) for row in held[:LOOKED_AT]]
 
 
-def _alike(rows: Sequence[AttemptRow], travel: Travel) -> list[AttemptRow]:
+def _alike(rows: Sequence[AttemptRow], travel: MigrationOptions) -> list[AttemptRow]:
     """Those whose pages travelled the same way, if there are any; never others than encrypted
     ones for one that is, which is several times slower, nor the other way round.
     """
@@ -207,24 +213,26 @@ def spread_of(values: Sequence[float], without: Spread, noise: float = 0.1) -> S
     return Spread(median(values), min(values) / wide, max(values) * wide)
 
 
-def rate_limit(scene: Scene, source: NodeName, target: NodeName | None, travel: Travel) -> int:
+def rate_limit(
+    state: CoreState, source: NodeName, target: NodeName | None, travel: MigrationOptions
+) -> int:
     """What may be sent in a second, whoever limits it; 0 for no limit."""
-    return options.least(travel.rate_bytes_per_s, _network_limit(scene, source, target))
+    return options.least(travel.rate_bytes_per_s, _network_limit(state, source, target))
 
 
-def _network_limit(scene: Scene, source: NodeName, target: NodeName | None) -> int:
+def _network_limit(state: CoreState, source: NodeName, target: NodeName | None) -> int:
     """The limit of the network that would be tried first; 0 for none."""
-    networks = first_networks(scene, source, target)
-    return dict(options.network_rates(scene)).get(networks[0], 0) if networks else 0
+    networks = first_networks(state, source, target)
+    return dict(options.network_rates(state)).get(networks[0], 0) if networks else 0
 
 
 def first_networks(
-    scene: Scene, source: NodeName, target: NodeName | None
+    state: CoreState, source: NodeName, target: NodeName | None
 ) -> Sequence[NetworkName]:
-    here, there = _member(scene, source), _member(scene, target)
-    return () if here is None or there is None else migration_networks(scene, here, there)
+    here, there = _member(state, source), _member(state, target)
+    return () if here is None or there is None else migration_networks(state, here, there)
 
 
-def _member(scene: Scene, node: NodeName | None) -> Member | None:
-    agent = scene.agents.at(node)
+def _member(state: CoreState, node: NodeName | None) -> Member | None:
+    agent = state.agents.at(node)
     return None if agent is None else agent.as_member()

@@ -9,8 +9,8 @@ from coordinator.events import RequestId
 from coordinator.preconditions import check_rate
 from coordinator.requests import Declined
 from coordinator.store.rows import node_key
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, RequestPlan
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import RequestPlan, WriteSet
 from protocol.names import NodeName
 
 
@@ -22,15 +22,15 @@ class SetLimit(RequestPlan):
     node: NodeName
     rate_bytes_per_s: int
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        row = scene.book.nodes.get(self.node)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        row = core_state.cache.nodes.get(self.node)
         if row is None:
-            return preconditions.unknown_node(scene, self.node)
+            return preconditions.unknown_node(core_state, self.node)
         if refusal := check_rate(self.rate_bytes_per_s):
             return refusal
         limited = replace(row, migration_rate_bytes_per_s=self.rate_bytes_per_s)
-        note = entries.node_limited(self.node, self.rate_bytes_per_s)
-        return Draft(puts=((node_key(self.node), limited.data()),), notes=(note,))
+        log_entry = entries.node_limited(self.node, self.rate_bytes_per_s)
+        return WriteSet(puts=((node_key(self.node), limited.data()),), log_entries=(log_entry,))
 
-    def answer(self, scene: Scene) -> dict[str, Any]:
+    def answer(self, state: CoreState) -> dict[str, Any]:
         return {"node": self.node}

@@ -10,57 +10,57 @@ from dataclasses import replace
 from typing import Any
 
 from coordinator import properties
-from coordinator.store.cache import Book
-from coordinator.txn.state import Scene
-from protocol.migration_options import RATE_BYTES_PER_S_MIN, Compress, Travel
+from coordinator.store.cache import StoreCache
+from coordinator.txn.state import CoreState
+from protocol.migration_options import RATE_BYTES_PER_S_MIN, Compress, MigrationOptions
 from protocol.names import NetworkName, NodeName
 
 
-def usual(book: Book) -> Travel:
+def usual(cache: StoreCache) -> MigrationOptions:
     """What a migration does of which nothing else was said: the properties of the cluster."""
-    return Travel(
-        streams=properties.number(book, "MigrationStreams"),
-        compress=Compress(properties.value(book, "MigrationCompression")),
-        level=properties.number(book, "MigrationCompressionLevel"),
-        delta_bytes=properties.number(book, "MigrationDeltaCache") << 20,
-        kept=bool(properties.number(book, "MigrationKeptPages")),
-        rate_bytes_per_s=properties.number(book, "MigrationRate") * 10**6,
-        downtime_s=properties.number(book, "MigrationDowntime") / 1000,
-        encrypted=bool(properties.number(book, "MigrationEncryption")),
+    return MigrationOptions(
+        streams=properties.number(cache, "MigrationStreams"),
+        compress=Compress(properties.value(cache, "MigrationCompression")),
+        level=properties.number(cache, "MigrationCompressionLevel"),
+        delta_bytes=properties.number(cache, "MigrationDeltaCache") << 20,
+        kept=bool(properties.number(cache, "MigrationKeptPages")),
+        rate_bytes_per_s=properties.number(cache, "MigrationRate") * 10**6,
+        downtime_s=properties.number(cache, "MigrationDowntime") / 1000,
+        encrypted=bool(properties.number(cache, "MigrationEncryption")),
     )
 
 
-def chosen(book: Book, choices: Iterable[tuple[str, Any]]) -> Travel:
+def chosen(cache: StoreCache, choices: Iterable[tuple[str, Any]]) -> MigrationOptions:
     """The defaults with these choices; nothing of it is checked."""
-    return replace(usual(book), **dict(choices))
+    return replace(usual(cache), **dict(choices))
 
 
-def places(book: Book) -> int:
+def places(cache: StoreCache) -> int:
     """In how many migrations a node takes part at once: in 2008 R2 one."""
-    if book.cluster is None:
+    if cache.cluster is None:
         return 1
-    return properties.number(book, "MigrationsPerNode")
+    return properties.number(cache, "MigrationsPerNode")
 
 
-def limited(scene: Scene, travel: Travel, *nodes: NodeName) -> Travel:
+def limited(state: CoreState, travel: MigrationOptions, *nodes: NodeName) -> MigrationOptions:
     """`travel` at a rate that none of the nodes is harmed by."""
-    rows = (scene.book.nodes.get(node) for node in nodes)
-    limits = (0 if row is None else share(scene, row.migration_rate_bytes_per_s) for row in rows)
+    rows = (state.cache.nodes.get(node) for node in nodes)
+    limits = (0 if row is None else share(state, row.migration_rate_bytes_per_s) for row in rows)
     return replace(travel, rate_bytes_per_s=least(travel.rate_bytes_per_s, *limits))
 
 
-def network_rates(scene: Scene) -> tuple[tuple[NetworkName, int], ...]:
+def network_rates(state: CoreState) -> tuple[tuple[NetworkName, int], ...]:
     """What of each limited network's rate one migration has."""
-    rows = sorted(scene.book.networks.items())
-    shares = ((name, share(scene, row.migration_rate_bytes_per_s)) for name, row in rows)
+    rows = sorted(state.cache.networks.items())
+    shares = ((name, share(state, row.migration_rate_bytes_per_s)) for name, row in rows)
     return tuple((name, rate) for name, rate in shares if rate)
 
 
-def share(scene: Scene, limit_bytes_per_s: int) -> int:
+def share(state: CoreState, limit_bytes_per_s: int) -> int:
     """Of a limit, for one of the places that a node has; 0 for no limit."""
     if not limit_bytes_per_s:
         return 0
-    return max(RATE_BYTES_PER_S_MIN, limit_bytes_per_s // places(scene.book))
+    return max(RATE_BYTES_PER_S_MIN, limit_bytes_per_s // places(state.cache))
 
 
 def least(*limits_bytes_per_s: int) -> int:

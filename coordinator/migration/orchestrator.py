@@ -36,7 +36,7 @@ from coordinator.migration.records import with_rounds
 from coordinator.networks.networks import migration_networks, with_all_addresses
 from coordinator.storage.vm import group_disks
 from coordinator.store.rows import AttemptRow
-from coordinator.txn.context import Desk
+from coordinator.txn.context import CoreContext
 from protocol.messages import (
     Consented,
     Decided,
@@ -78,10 +78,10 @@ class Conducted:
 class Conductor:
     """All attempts that are not closed."""
 
-    def __init__(self, desk: Desk) -> None:
-        self._desk = desk
+    def __init__(self, context: CoreContext) -> None:
+        self._context = context
         self.attempts: dict[AttemptId, Conducted] = {}
-        self.estimates = Estimates(desk)
+        self.estimates = Estimates(context)
 
     @property
     def is_awaited(self) -> bool:
@@ -97,22 +97,22 @@ class Conductor:
 
     def resume_all(self) -> None:
         """A new leader takes up what it finds: open attempts are reconciled, decided ones told."""
-        scene = self._desk.scene
+        state = self._context.state
         self.attempts.clear()
-        until = scene.now + 2 * scene.book.timing.support_s
-        for row in sorted(scene.book.unclosed.values(), key=lambda row: row.id):
+        until = state.now + 2 * state.cache.timing.support_s
+        for row in sorted(state.cache.unclosed.values(), key=lambda row: row.id):
             found: State = Settled(row.decision)
             if row.decision is Decision.OPEN:
                 found = Reconciling(until)
-            began_at = row.asked_at - scene.config.wall_offset_s
+            began_at = row.asked_at - state.config.wall_offset_s
             self.attempts[row.id] = Conducted(found, began_at)
             self._look_for_ends(row)
 
     def opened(self, row: AttemptRow) -> None:
         """The attempt's row is written: S3 begins."""
-        scene = self._desk.scene
-        until = scene.now + scene.config.reserve_deadline_s
-        self.attempts[row.id] = Conducted(Reserving(until), scene.now)
+        state = self._context.state
+        until = state.now + state.config.reserve_deadline_s
+        self.attempts[row.id] = Conducted(Reserving(until), state.now)
         self._reached(self.attempts[row.id], Step.RESERVE)
         self._carry(row, TellReserve())
         self.estimates.attempt_opened(row)
@@ -122,7 +122,7 @@ class Conductor:
 
     def said(self, agent: Agent, message: Reserved | Progress | Consented | GaveUp | Ended) -> None:
         """What an end says counts only from the very life that takes part in the attempt."""
-        row = self._desk.scene.book.unclosed.get(message.attempt)
+        row = self._context.state.cache.unclosed.get(message.attempt)
         under_way = self.attempts.get(message.attempt)
         if isinstance(message, Ended):
             agent.orphans.pop(message.attempt, None)
@@ -159,7 +159,7 @@ class Conductor:
         if (under_way := self.attempts.get(attempt)) is not None:
             under_way.seen = replace(under_way.seen, predicted=prediction)
         else:
-            self._desk.pen.put(Foretell(attempt, prediction))
+            self._context.writer.put(Foretell(attempt, prediction))
 
     def _progressed(self, row: AttemptRow, under_way: Conducted, progress: Progress) -> None:
         self._reached(under_way, progress.step)
@@ -192,21 +192,21 @@ class Conductor:
             under_way.step = step
         seen = under_way.seen
         if step.value not in dict(seen.steps):
-            mark = (step.value, self._desk.scene.now - under_way.began_at)
+            mark = (step.value, self._context.state.now - under_way.began_at)
             under_way.seen = replace(seen, steps=(*seen.steps, mark))
 
     def _hand_over(self, row: AttemptRow, under_way: Conducted) -> None:
         """S10: the guest stands still, and disks of the VM's own group go to the target."""
-        vm = self._desk.scene.book.vms.get(row.vm)
+        vm = self._context.state.cache.vms.get(row.vm)
         if under_way.step is not Step.STORAGE or vm is None:
             return
         goes_on = isinstance(under_way.state, Travelling | Reconciling)
-        if goes_on and group_disks.rows_of(self._desk.scene, vm.spec):
-            self._desk.pen.put(group_disks.HandOver(row.id), urgent=True)
+        if goes_on and group_disks.rows_of(self._context.state, vm.spec):
+            self._context.writer.put(group_disks.HandOver(row.id), urgent=True)
 
     def returned(self, agent: Agent) -> None:
         """The agent has said Hello: what it reports of each of its attempts, or nothing."""
-        for row in list(self._desk.scene.book.unclosed.values()):
+        for row in list(self._context.state.cache.unclosed.values()):
             for is_source, incarnation in _ends(row):
                 if incarnation == agent.incarnation:
                     report = agent.attempts.get(row.id)
@@ -215,27 +215,29 @@ class Conductor:
                         under_way.step = report.step  # a leader before this one may have heard it
                     self.feed(row, EndReturned(is_source, report))
         for report in agent.attempts.values():
-            for order in orphans.orders_for(self._desk.scene, self._desk.cluster, agent, report):
+            for order in orphans.orders_for(
+                self._context.state, self._context.cluster, agent, report
+            ):
                 agent.orphans[report.attempt] = report
-                self._desk.send(agent, order)
+                self._context.send(agent, order)
 
     def look_for_ends(self) -> None:
         """A view has come to hold: ends whose life is not in it are gone."""
-        for row in list(self._desk.scene.book.unclosed.values()):
+        for row in list(self._context.state.cache.unclosed.values()):
             self._look_for_ends(row)
 
     def _look_for_ends(self, row: AttemptRow) -> None:
-        scene = self._desk.scene
+        state = self._context.state
         for is_source, incarnation in _ends(row):
             node = row.source if is_source else row.target
-            if not scene.in_held_view(node, incarnation):
+            if not state.in_held_view(node, incarnation):
                 word = "source" if is_source else "target"
                 reason = f"node {node}, the {word}, was removed from the cluster"
                 self.feed(row, EndLeft(is_source, reason))
 
     def decided(self, attempt: AttemptId | None) -> None:
         """The row says how it ends."""
-        row = None if attempt is None else self._desk.scene.book.attempts.get(attempt)
+        row = None if attempt is None else self._context.state.cache.attempts.get(attempt)
         if row is None or row.decision is Decision.OPEN or row.closed:
             return
         self.feed(row, DecisionWritten(row.decision))
@@ -243,28 +245,28 @@ class Conductor:
 
     def refused(self, attempt: AttemptId, reason: str) -> None:
         """The commit was not possible."""
-        row = self._desk.scene.book.attempts.get(attempt)
+        row = self._context.state.cache.attempts.get(attempt)
         if row is not None:
             self.feed(row, machine.CommitRefused(reason))
 
     def closed(self, attempt: AttemptId) -> None:
         was = self.attempts.pop(attempt, None)
         if was is not None and was.seen.predicted is not None:
-            self._desk.pen.put(Foretell(attempt, was.seen.predicted))
-        self._desk.out.append(PublishProgress(attempt))
+            self._context.writer.put(Foretell(attempt, was.seen.predicted))
+        self._context.out.append(PublishProgress(attempt))
 
     def tick(self) -> None:
         self.estimates.tick()
-        for row in list(self._desk.scene.book.unclosed.values()):
+        for row in list(self._context.state.cache.unclosed.values()):
             if (under_way := self.attempts.get(row.id)) is not None:
                 self._hand_over(row, under_way)
                 self._keep(row, under_way)
-            self.feed(row, TimePassed(self._desk.scene.now))
+            self.feed(row, TimePassed(self._context.state.now))
 
     def _keep(self, row: AttemptRow, under_way: Conducted) -> None:
         """S14 may last, and the commit has not written what was seen."""
         if row.decision is Decision.COMMITTED and under_way.seen.into(row) != row:
-            self._desk.pen.put(Keep(row.id, under_way.seen))
+            self._context.writer.put(Keep(row.id, under_way.seen))
 
     def feed(self, row: AttemptRow, event: Event) -> None:
         under_way = self.attempts.get(row.id)
@@ -278,12 +280,12 @@ class Conductor:
         for order in orders:
             self._carry(row, order)
         if under_way.state != before or isinstance(event, SourceProgressed):
-            self._desk.out.append(PublishProgress(row.id))
+            self._context.out.append(PublishProgress(row.id))
 
     # ---- orders
 
     def _carry(self, row: AttemptRow, order: Order) -> None:
-        desk, under_way = self._desk, self.attempts[row.id]
+        context, under_way = self._context, self.attempts[row.id]
         match order:
             case TellReserve():
                 self._tell_reserve(row)
@@ -291,81 +293,81 @@ class Conductor:
                 self._tell_migrate(row)
             case WriteCommit():
                 # First of all that waits: the guest is paused until this is written.
-                desk.pen.put(Commit(row.id), urgent=True)
+                context.writer.put(Commit(row.id), urgent=True)
             case WriteAbort(reason):
-                desk.pen.put(Abort(row.id, reason, seen=under_way.seen), urgent=True)
+                context.writer.put(Abort(row.id, reason, seen=under_way.seen), urgent=True)
             case TellDecided(is_source, decision):
                 self._tell_decided(row, is_source, decision)
             case WriteClosed():
-                desk.pen.put(Close(row.id, under_way.seen))
+                context.writer.put(Close(row.id, under_way.seen))
 
     def _tell_reserve(self, row: AttemptRow) -> None:
-        scene = self._desk.scene
-        target = scene.agents.living(row.target, row.target_incarnation)
+        state = self._context.state
+        target = state.agents.living(row.target, row.target_incarnation)
         source = self._member(row.source, row.source_incarnation)
-        vm = scene.book.vms.get(row.vm)
+        vm = state.cache.vms.get(row.vm)
         if target is None or source is None or vm is None:
             return  # told when it says Hello, or ended when it leaves
-        cluster = self._desk.cluster
+        cluster = self._context.cluster
         message = Reserve(
             cluster,
-            scene.term,
+            state.term,
             target.incarnation,
             row.id,
             row.vm,
             row.epoch,
             vm.spec,
             source,
-            scene.config.token(cluster, row.id),
+            state.config.token(cluster, row.id),
             Verify(row.verify),
-            options.places(scene.book),
+            options.places(state.cache),
             self._certificate(source) if row.travel.encrypted else b"",
         )
-        self._desk.send(target, message)
+        self._context.send(target, message)
 
     def _tell_migrate(self, row: AttemptRow) -> None:
-        scene = self._desk.scene
-        source = scene.agents.living(row.source, row.source_incarnation)
+        state = self._context.state
+        source = state.agents.living(row.source, row.source_incarnation)
         target = self._member(row.target, row.target_incarnation)
         if source is None or target is None:
             return
-        target = with_all_addresses(scene, target)
-        cluster = self._desk.cluster
+        target = with_all_addresses(state, target)
+        cluster = self._context.cluster
         message = Migrate(
             cluster,
-            scene.term,
+            state.term,
             source.incarnation,
             row.id,
             row.vm,
             row.epoch,
             target,
-            migration_networks(scene, source.as_member(), target),
-            scene.config.token(cluster, row.id),
+            migration_networks(state, source.as_member(), target),
+            state.config.token(cluster, row.id),
             row.verify,
             row.policy,
             row.travel,
             row.rates,
-            options.places(scene.book),
+            options.places(state.cache),
             self._certificate(target) if row.travel.encrypted else b"",
         )
-        self._desk.send(source, message)
+        self._context.send(source, message)
 
     def _tell_decided(self, row: AttemptRow, is_source: bool, decision: Decision) -> None:
-        scene = self._desk.scene
+        state = self._context.state
         node = row.source if is_source else row.target
         incarnation = row.source_incarnation if is_source else row.target_incarnation
-        agent = scene.agents.living(node, incarnation)
+        agent = state.agents.living(node, incarnation)
         # The row that was written last is in the book, also when `row` is from before.
-        known = scene.book.attempts.get(row.id, row)
+        known = state.cache.attempts.get(row.id, row)
         if agent is not None:
-            self._desk.send(agent, self._decided_message(known, agent.incarnation, decision))
+            self._context.send(agent, self._decided_message(known, agent.incarnation, decision))
 
     def _decided_message(
         self, row: AttemptRow, incarnation: Incarnation, decision: Decision
     ) -> Decided:
         return Decided(
-            self._desk.cluster,
-            self._desk.scene.term,
+            self._context.cluster,
+            self._context.state.term,
             incarnation,
             row.id,
             row.vm,
@@ -375,11 +377,11 @@ class Conductor:
         )
 
     def _certificate(self, member: Member) -> bytes:
-        agent = self._desk.scene.agents.living(member.node, member.incarnation)
+        agent = self._context.state.agents.living(member.node, member.incarnation)
         return b"" if agent is None else agent.hello.certificate
 
     def _member(self, node: NodeName | None, incarnation: Incarnation | None) -> Member | None:
-        held = self._desk.scene.held
+        held = self._context.state.held
         members = () if held is None else held.members
         return next((m for m in members if m.node == node and m.incarnation == incarnation), None)
 

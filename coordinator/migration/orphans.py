@@ -6,7 +6,7 @@ only that is safe. A target that runs on such a commit is judged by what it repo
 """
 
 from coordinator.connectivity.agents import Agent
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from protocol.messages import AttemptReport, Decided, StopVm
 from protocol.names import ClusterId, Decision, Epoch, Step
 
@@ -14,23 +14,23 @@ AFTER_DECISION = (Step.RESUME, Step.ANNOUNCE, Step.PULL)
 FORGOTTEN = "no coordinator knows of this attempt any more"
 
 
-def is_orphan(scene: Scene, agent: Agent, report: AttemptReport) -> bool:
+def is_orphan(state: CoreState, agent: Agent, report: AttemptReport) -> bool:
     """No open row is of this very attempt: ids may be given out again after a restore."""
-    row = scene.book.unclosed.get(report.attempt)
+    row = state.cache.unclosed.get(report.attempt)
     if row is None or row.vm != report.vm:
         return True
-    life = row.source_incarnation if report.is_source else row.target_incarnation
-    return life != agent.incarnation
+    incarnation = row.source_incarnation if report.is_source else row.target_incarnation
+    return incarnation != agent.incarnation
 
 
 def orders_for(
-    scene: Scene, cluster: ClusterId, agent: Agent, report: AttemptReport
+    state: CoreState, cluster: ClusterId, agent: Agent, report: AttemptReport
 ) -> tuple[Decided | StopVm, ...]:
     """What the agent is told; nothing where the VM's own reports say what is to be done."""
-    if not is_orphan(scene, agent, report) or report.step in AFTER_DECISION:
+    if not is_orphan(state, agent, report) or report.step in AFTER_DECISION:
         return ()
-    head = (cluster, scene.term, agent.incarnation)
-    row = scene.book.attempts.get(report.attempt)
+    head = (cluster, state.term, agent.incarnation)
+    row = state.cache.attempts.get(report.attempt)
     is_its_row = row is not None and row.vm == report.vm and row.epoch == report.epoch
     if is_its_row and row is not None and row.decision is Decision.COMMITTED:
         return ()

@@ -7,7 +7,7 @@ from coordinator.migration import options
 from coordinator.migration.predictions import explained_data, predicted_data
 from coordinator.store.rows import AttemptRow
 from coordinator.store.serialization import round_data, travel_data
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from protocol.messages import Part, RoundRecord
 from protocol.names import PAGE_BYTES, AttemptId, Epoch, NodeName, Verify, VmName
 
@@ -35,7 +35,7 @@ def with_rounds(
 
 
 def unbegun(
-    scene: Scene,
+    state: CoreState,
     attempt: AttemptId,
     vm: VmName,
     target: NodeName | None,
@@ -43,7 +43,7 @@ def unbegun(
     verify: Verify,
 ) -> AttemptRow:
     """The row of an attempt in which no life of a node takes part yet, asked for now."""
-    here = scene.book.vms.get(vm)
+    here = state.cache.vms.get(vm)
     return AttemptRow(
         id=attempt,
         vm=vm,
@@ -54,7 +54,7 @@ def unbegun(
         epoch=Epoch(0) if here is None else here.epoch,
         policy=policy,
         verify=verify,
-        asked_at=scene.wall,
+        asked_at=state.wall,
     )
 
 

@@ -10,9 +10,9 @@ from coordinator.migration import options
 from coordinator.migration.history import LOOKED_AT, done, spread_of
 from coordinator.migration.records import rate_bytes_per_s
 from coordinator.store.rows import AttemptRow, VmRow
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from protocol.messages import RoundRecord, Savings, Spread
-from protocol.migration_options import Compress, Travel
+from protocol.migration_options import Compress, MigrationOptions
 from protocol.names import PAGE_BYTES, NodeName
 
 TELLING_PAGES = 256
@@ -27,12 +27,14 @@ SOME_KEPT, SOME_CHANGED = Spread(0.5, 0.0, 1.0), Spread(0.5, 0.02, 1.0)
 LOOKED_AT_PAGE_S = Spread(4e-6, 1e-6, 2e-5)
 
 
-def savings(scene: Scene, vm: VmRow, target: NodeName | None, travel: Travel) -> Savings | None:
+def savings(
+    state: CoreState, vm: VmRow, target: NodeName | None, travel: MigrationOptions
+) -> Savings | None:
     """None where every page travels as it is."""
-    packs, keeps = travel.compress is not Compress.OFF, has_image(scene, vm, target, travel)
+    packs, keeps = travel.compress is not Compress.OFF, has_image(state, vm, target, travel)
     if not (packs or keeps or travel.delta_bytes):
         return None
-    rows = [row for row in done(scene) if row.vm == vm.name and row.travel.level == travel.level]
+    rows = [row for row in done(state) if row.vm == vm.name and row.travel.level == travel.level]
     alike = [row for row in rows if _packs_alike(row, travel)][:LOOKED_AT]
     return Savings(
         _share(_kept_shares(rows), SOME_KEPT, may_be=0.0) if keeps else NOTHING,
@@ -42,13 +44,15 @@ def savings(scene: Scene, vm: VmRow, target: NodeName | None, travel: Travel) ->
     )
 
 
-def has_image(scene: Scene, vm: VmRow, target: NodeName | None, travel: Travel) -> bool:
+def has_image(
+    state: CoreState, vm: VmRow, target: NodeName | None, travel: MigrationOptions
+) -> bool:
     """Whether the target has said that it keeps this very memory."""
-    agent = scene.agents.at(target)
+    agent = state.agents.at(target)
     return travel.kept and agent is not None and agent.kept.get(vm.name) == vm.spec.memory_bytes
 
 
-def _packs_alike(row: AttemptRow, travel: Travel) -> bool:
+def _packs_alike(row: AttemptRow, travel: MigrationOptions) -> bool:
     if row.travel.compress is not travel.compress:
         return False
     if travel.compress is not Compress.AUTO:

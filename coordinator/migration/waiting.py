@@ -9,9 +9,9 @@ from coordinator.migration.attempts import begun, refused
 from coordinator.requests import Declined
 from coordinator.store.queue_rows import queued_key
 from coordinator.store.rows import attempt_key
-from coordinator.txn.context import Desk
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, InternalPlan
+from coordinator.txn.context import CoreContext
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import InternalPlan, WriteSet
 from protocol.names import AttemptId, NodeName
 
 
@@ -21,36 +21,36 @@ class Begin(InternalPlan):
 
     attempt: AttemptId
 
-    def draft(self, scene: Scene) -> Draft | None:
-        row = scene.book.queued.get(self.attempt)
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        row = core_state.cache.queued.get(self.attempt)
         if row is None:
             return None
         checked = admission.check_policy(row.policy) or admission.migration_target(
-            scene, row.vm, row.target
+            core_state, row.vm, row.target
         )
-        new = queue.as_attempt(scene, row, "")
+        new = queue.as_attempt(core_state, row, "")
         if isinstance(checked, Declined):
             if checked.code in queue.WAITS:
                 return None
-            ended = refused(scene, new, checked)
-            note = entries.migration_refused(row.vm, row.id, checked.sentence)
-            return Draft(
+            ended = refused(core_state, new, checked)
+            log_entry = entries.migration_refused(row.vm, row.id, checked.message)
+            return WriteSet(
                 puts=((attempt_key(row.id), ended.data()),),
                 deletes=(queued_key(row.id),),
-                notes=(note,),
+                log_entries=(log_entry,),
             )
-        return replace(begun(scene, new, *checked), deletes=(queued_key(row.id),))
+        return replace(begun(core_state, new, *checked), deletes=(queued_key(row.id),))
 
 
 class Waiting:
-    def __init__(self, desk: Desk) -> None:
-        self._desk = desk
+    def __init__(self, context: CoreContext) -> None:
+        self._context = context
 
     def tick(self) -> None:
-        scene = self._desk.scene
-        if not scene.book.queued:
+        state = self._context.state
+        if not state.cache.queued:
             return
         kept: Counter[NodeName] = Counter()
-        for row, checked in queue.looked_at(scene, queue.in_order(scene.book), kept):
+        for row, checked in queue.looked_at(state, queue.in_order(state.cache), kept):
             if not isinstance(checked, Declined) or checked.code not in queue.WAITS:
-                self._desk.pen.put(Begin(row.id))
+                self._context.writer.put(Begin(row.id))

@@ -16,7 +16,7 @@ from coordinator.requests import (
     SetQuorum,
     ValidateNodes,
 )
-from coordinator.store.cache import Book
+from coordinator.store.cache import StoreCache
 from coordinator.store.validation_row import Judged
 from protocol.disks import DiskId, witness_disk
 from protocol.names import NodeName
@@ -37,27 +37,27 @@ class Neighbours:
         """Why no cluster can be called so, whatever its capitals: another one is."""
         if name.lower() not in map(str.lower, self.names):
             return None
-        sentence = f"There is a cluster {name} already: choose another name."
-        return Declined(409, "cluster-exists", sentence)
+        message = f"There is a cluster {name} already: choose another name."
+        return Declined(409, "cluster-exists", message)
 
 
-def neighbours(books: Iterable[Book], judged: Iterable[Judged] = ()) -> Neighbours:
+def neighbours(books: Iterable[StoreCache], judged: Iterable[Judged] = ()) -> Neighbours:
     """What the clusters of these books have."""
     names: list[str] = []
     nodes: dict[NodeName, str] = {}
     disks: dict[DiskId, str] = {}
     addresses: set[str] = set()
-    for book in books:
-        if book.cluster is None:
+    for cache in books:
+        if cache.cluster is None:
             continue
-        name = book.cluster.name
+        name = cache.cluster.name
         names.append(name)
-        nodes |= dict.fromkeys(book.nodes, name)
-        disks |= dict.fromkeys(book.disks, name)
-        witness = None if book.view is None else book.view.view.votes.witness
+        nodes |= dict.fromkeys(cache.nodes, name)
+        disks |= dict.fromkeys(cache.disks, name)
+        witness = None if cache.view is None else cache.view.view.votes.witness
         if witness is not None and (disk := witness_disk(witness.path)) is not None:
             disks[disk] = name
-        addresses |= {vm.spec.address for vm in book.vms.values() if vm.spec.address}
+        addresses |= {vm.spec.address for vm in cache.vms.values() if vm.spec.address}
     return Neighbours(tuple(names), nodes, disks, frozenset(addresses), tuple(judged))
 
 

@@ -49,9 +49,9 @@ def place_for_new(vacant: Sequence[bool], grows: bool) -> int | Declined:
     if True in vacant:
         return vacant.index(True)
     if not grows:
-        sentence = "Coordinators that share a store lead one cluster: join nodes to that."
-        return Declined(409, "cluster-exists", sentence)
+        message = "Coordinators that share a store lead one cluster: join nodes to that."
+        return Declined(409, "cluster-exists", message)
     if len(vacant) >= ROOMS_MAX:
-        sentence = f"A coordinator leads at most {ROOMS_MAX} clusters: remove one first."
-        return Declined(409, "too-many-clusters", sentence)
+        message = f"A coordinator leads at most {ROOMS_MAX} clusters: remove one first."
+        return Declined(409, "too-many-clusters", message)
     return len(vacant)

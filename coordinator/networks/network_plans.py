@@ -28,9 +28,9 @@ from coordinator.store.network_rows import (
     network_key,
 )
 from coordinator.store.rows import CLUSTER, VIEW
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from coordinator.txn.view_history import next_number
-from coordinator.txn.writer import Draft, InternalPlan, RequestPlan
+from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
 from protocol.names import Member, NetworkName, NodeName, View
 from protocol.suggestions import unknown
 
@@ -44,26 +44,30 @@ class ChangeNetwork(RequestPlan):
     request: RequestId
     body: SetNetwork
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        if scene.book.cluster is None:
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        if core_state.cache.cluster is None:
             return NO_CLUSTER
         body = self.body
-        if refusal := unknown_network(scene, (body.network,)) or _bad_setting(body):
+        if refusal := unknown_network(core_state, (body.network,)) or _bad_setting(body):
             return refusal
-        row = _changed_row(scene, body)
-        before = networks_of(scene)
-        after = effective(scene.config.networks, {**scene.book.networks, row.name: row})
-        if refusal := _cut_off(scene, body.network, before, after):
+        row = _changed_row(core_state, body)
+        before = networks_of(core_state)
+        after = effective(core_state.config.networks, {**core_state.cache.networks, row.name: row})
+        if refusal := _cut_off(core_state, body.network, before, after):
             return refusal
         changes = _differences(before, after)
-        notes = tuple(entries.network_set(name, words) for name, words in changes)
+        log_entries = tuple(entries.network_set(name, words) for name, words in changes)
         if body.migration_rate_bytes_per_s is not None:
             limit = row.migration_rate_bytes_per_s
-            notes = (*notes, entries.network_limited(row.name, limit))
-        return Draft(relies=(CLUSTER,), puts=((network_key(row.name), row.data()),), notes=notes)
+            log_entries = (*log_entries, entries.network_limited(row.name, limit))
+        return WriteSet(
+            read_set=(CLUSTER,),
+            puts=((network_key(row.name), row.data()),),
+            log_entries=log_entries,
+        )
 
-    def answer(self, scene: Scene) -> dict[str, Any]:
-        return next(data for data in networks_data(scene) if data["name"] == self.body.network)
+    def answer(self, state: CoreState) -> dict[str, Any]:
+        return next(data for data in networks_data(state) if data["name"] == self.body.network)
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,61 +79,63 @@ class OrderMigration(RequestPlan):
     request: RequestId
     body: SetMigrationNetworks
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        if scene.book.cluster is None:
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        if core_state.cache.cluster is None:
             return NO_CLUSTER
         order, exclude = self.body.order, self.body.exclude
-        if refusal := unknown_network(scene, (*order, *exclude)):
+        if refusal := unknown_network(core_state, (*order, *exclude)):
             return refusal
         for words, names in (("order", order), ("exclusions", exclude)):
             if twice := sorted({name for name in names if names.count(name) > 1}):
-                sentence = f"The {words} name {', '.join(twice)} more than once: name each once."
-                return Declined(422, "bad-order", sentence)
+                message = f"The {words} name {', '.join(twice)} more than once: name each once."
+                return Declined(422, "bad-order", message)
         if both := sorted(set(order) & set(exclude)):
-            sentence = (
+            message = (
                 f"Networks {', '.join(both)} are to be tried and excluded: leave each in one list."
             )
-            return Declined(422, "bad-order", sentence)
+            return Declined(422, "bad-order", message)
         row = MigrationNetworksRow(order, exclude)
-        resulting = migration_order(scene, row)
+        resulting = migration_order(core_state, row)
         if not resulting:
-            sentence = (
+            message = (
                 "No network would be left for live migration: leave at least one that has role 1"
                 " or 3 out of the exclusions."
             )
-            return Declined(422, "no-network-left", sentence)
-        note = entries.migration_networks_set(resulting)
-        return Draft(relies=(CLUSTER,), puts=((MIGRATION_NETWORKS, row.data()),), notes=(note,))
+            return Declined(422, "no-network-left", message)
+        log_entry = entries.migration_networks_set(resulting)
+        return WriteSet(
+            read_set=(CLUSTER,), puts=((MIGRATION_NETWORKS, row.data()),), log_entries=(log_entry,)
+        )
 
-    def answer(self, scene: Scene) -> dict[str, Any]:
-        return migration_networks_data(scene)
+    def answer(self, state: CoreState) -> dict[str, Any]:
+        return migration_networks_data(state)
 
 
 @dataclass(frozen=True, slots=True)
 class Readdress(InternalPlan):
     """A view of the same lives that names their addresses anew, after a role went to or from 0."""
 
-    def draft(self, scene: Scene) -> Draft | None:
-        row, members = scene.book.view, readdressed(scene)
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        row, members = core_state.cache.view, readdressed(core_state)
         if row is None or members is None:
             return None
-        view = View(next_number(scene), members, row.view.votes)
-        written = replace(row, view=view, term=scene.term, changed=False)
-        return Draft(puts=((VIEW, written.data()),))
+        view = View(next_number(core_state), members, row.view.votes)
+        written = replace(row, view=view, term=core_state.term, changed=False)
+        return WriteSet(puts=((VIEW, written.data()),))
 
 
-def readdressed(scene: Scene) -> tuple[Member, ...] | None:
+def readdressed(state: CoreState) -> tuple[Member, ...] | None:
     """The members with the addresses that they ought to have; None if they have, or not now."""
-    row = scene.book.view
-    if row is None or not row.holds or scene.now < scene.calm_until:
+    row = state.cache.view
+    if row is None or not row.holds or state.now < state.calm_until:
         return None
-    networks = networks_of(scene)
-    members = tuple(_readdressed(scene, networks, member) for member in row.view.members)
+    networks = networks_of(state)
+    members = tuple(_readdressed(state, networks, member) for member in row.view.members)
     return None if members == row.view.members else members
 
 
-def _readdressed(scene: Scene, networks: Sequence[Network], member: Member) -> Member:
-    agent = scene.agents.living(member.node, member.incarnation)
+def _readdressed(state: CoreState, networks: Sequence[Network], member: Member) -> Member:
+    agent = state.agents.living(member.node, member.incarnation)
     source = member.endpoint if agent is None else agent.hello.endpoint
     addresses = for_cluster(networks, source).addresses
     if addresses == member.endpoint.addresses:
@@ -140,46 +146,46 @@ def _readdressed(scene: Scene, networks: Sequence[Network], member: Member) -> M
 # ---- refusals
 
 
-def unknown_network(scene: Scene, names: Iterable[NetworkName]) -> Declined | None:
+def unknown_network(state: CoreState, names: Iterable[NetworkName]) -> Declined | None:
     """Names that no network has, with the one that was probably meant."""
-    known = [network.name for network in scene.config.networks]
+    known = [network.name for network in state.config.networks]
     for name in names:
         if name in known:
             continue
-        sentence = unknown("network", name, known, f"there is {', '.join(known) or 'none'}")
-        return Declined(404, "unknown-network", sentence)
+        message = unknown("network", name, known, f"there is {', '.join(known) or 'none'}")
+        return Declined(404, "unknown-network", message)
     return None
 
 
 def _bad_setting(body: SetNetwork) -> Declined | None:
     rate_bytes_per_s = body.migration_rate_bytes_per_s
     if {body.role, body.metric, body.auto_metric, rate_bytes_per_s} == {None}:
-        sentence = (
+        message = (
             f"Nothing of network {body.network} is to change: give role, metric, AutoMetric or a"
             " limit for migrations."
         )
-        return Declined(422, "bad-setting", sentence)
+        return Declined(422, "bad-setting", message)
     if rate_bytes_per_s is not None and (refusal := check_rate(rate_bytes_per_s)):
         return refusal
     if body.role is not None and (isinstance(body.role, bool) or body.role not in ROLES):
         right = ", ".join(f"{role} ({meaning})" for role, meaning in ROLES.items())
-        sentence = f"Role {body.role} is none of a network: it is {right}."
-        return Declined(422, "bad-role", sentence)
+        message = f"Role {body.role} is none of a network: it is {right}."
+        return Declined(422, "bad-role", message)
     if body.metric is not None and (
         isinstance(body.metric, bool) or not 1 <= body.metric <= METRIC_MAX
     ):
-        sentence = f"Metric {body.metric} is out of range: it is 1 to {METRIC_MAX}."
-        return Declined(422, "bad-metric", sentence)
+        message = f"Metric {body.metric} is out of range: it is 1 to {METRIC_MAX}."
+        return Declined(422, "bad-metric", message)
     if body.metric is not None and body.auto_metric:
-        sentence = "A metric of its own and AutoMetric exclude each other: give one of the two."
-        return Declined(422, "bad-setting", sentence)
+        message = "A metric of its own and AutoMetric exclude each other: give one of the two."
+        return Declined(422, "bad-setting", message)
     return None
 
 
-def _changed_row(scene: Scene, body: SetNetwork) -> NetworkRow:
+def _changed_row(state: CoreState, body: SetNetwork) -> NetworkRow:
     """A metric makes AutoMetric false; AutoMetric false keeps the metric that there is now."""
-    row = scene.book.networks.get(body.network) or NetworkRow(body.network)
-    now = next(network for network in networks_of(scene) if network.name == body.network)
+    row = state.cache.networks.get(body.network) or NetworkRow(body.network)
+    now = next(network for network in networks_of(state) if network.name == body.network)
     if body.role is not None:
         row = replace(row, role=body.role)
     if body.migration_rate_bytes_per_s is not None:
@@ -194,24 +200,24 @@ def _changed_row(scene: Scene, body: SetNetwork) -> NetworkRow:
 
 
 def _cut_off(
-    scene: Scene, network: NetworkName, before: Sequence[Network], after: Sequence[Network]
+    state: CoreState, network: NetworkName, before: Sequence[Network], after: Sequence[Network]
 ) -> Declined | None:
     """Two live nodes that only this network joins must keep it (code 5066)."""
     if all(n.role == 0 for n in after) and any(n.role > 0 for n in before):
-        sentence = (
+        message = (
             f"Network {network} is the last one for the cluster (code 5066):"
             " give another network role 1 or 3 first."
         )
-        return Declined(409, "last-cluster-network", sentence)
-    here = [node for node in sorted(scene.book.nodes) if scene.node_state(node) in HERE]
+        return Declined(409, "last-cluster-network", message)
+    here = [node for node in sorted(state.cache.nodes) if state.node_state(node) in HERE]
     for one, other in combinations(here, 2):
-        paths = _paths(scene, one, other)
+        paths = _paths(state, one, other)
         if _open(before) & paths and not _open(after) & paths:
-            sentence = (
+            message = (
                 f"Network {network} is the last one for the cluster on which nodes {one} and"
                 f" {other} reach each other (code 5066): give another one role 1 or 3 first."
             )
-            return Declined(409, "last-cluster-network", sentence)
+            return Declined(409, "last-cluster-network", message)
     return None
 
 
@@ -219,9 +225,9 @@ def _open(networks: Iterable[Network]) -> set[NetworkName]:
     return {network.name for network in networks if network.role > 0}
 
 
-def _paths(scene: Scene, one: NodeName, other: NodeName) -> set[NetworkName]:
+def _paths(state: CoreState, one: NodeName, other: NodeName) -> set[NetworkName]:
     """The networks that both are on and of which neither says that the other is not reached."""
-    ends = [agent for node in (one, other) if (agent := scene.agents.at(node)) is not None]
+    ends = [agent for node in (one, other) if (agent := state.agents.at(node)) is not None]
     if len(ends) < 2:
         return set()
     shared = set.intersection(*({name for name, _ in e.hello.endpoint.addresses} for e in ends))

@@ -3,13 +3,13 @@
 from collections.abc import Iterator, Mapping
 
 from coordinator.eventlog import entries
-from coordinator.eventlog.entries import Note
+from coordinator.eventlog.entries import LogEntry
 from coordinator.networks.debounce import Change, Steady
 from coordinator.networks.interfaces import Condition, InterfaceState, NetworkState
 from coordinator.networks.network_plans import Readdress, readdressed
 from coordinator.networks.networks import conditions
-from coordinator.txn.context import Desk, Tell
-from coordinator.txn.state import Scene
+from coordinator.txn.context import CoreContext, LogEvents
+from coordinator.txn.state import CoreState
 from protocol.names import Incarnation, NetworkName, NodeName, Term
 
 NOTES_MAX = 50
@@ -22,8 +22,8 @@ OfLife = tuple[NodeName, Incarnation]
 class NetworkWatch:
     """Looks once in a while. Up is as if told, so a new leader tells of every fault there is."""
 
-    def __init__(self, desk: Desk) -> None:
-        self._desk = desk
+    def __init__(self, context: CoreContext) -> None:
+        self._context = context
         self._term = Term(0)
         self._networks: Steady[NetworkName, NetworkState] = Steady(NetworkState.UP)
         self._interfaces: Steady[OfInterface, InterfaceState] = Steady(InterfaceState.UP)
@@ -32,44 +32,44 @@ class NetworkWatch:
 
     def tick(self) -> None:
         """Comes with every heartbeat of the leader, and only while it leads."""
-        scene = self._desk.scene
-        if scene.term != self._term:
-            self._term = scene.term
+        state = self._context.state
+        if state.term != self._term:
+            self._term = state.term
             for steady in (self._networks, self._interfaces, self._links):
                 steady.begin()
-        notes = (*self._of_networks(conditions(scene)), *self._of_links())
-        for first in range(0, len(notes), NOTES_MAX):
-            self._desk.pen.put(Tell(notes[first : first + NOTES_MAX]))
-        if readdressed(scene) is not None:
-            self._desk.pen.put(Readdress())
+        log_entries = (*self._of_networks(conditions(state)), *self._of_links())
+        for first in range(0, len(log_entries), NOTES_MAX):
+            self._context.writer.put(LogEvents(log_entries[first : first + NOTES_MAX]))
+        if readdressed(state) is not None:
+            self._context.writer.put(Readdress())
 
-    def _of_networks(self, now: Mapping[NetworkName, Condition]) -> Iterator[Note]:
+    def _of_networks(self, now: Mapping[NetworkName, Condition]) -> Iterator[LogEntry]:
         """What has lasted as long as it takes to miss a node is no flapping."""
-        scene = self._desk.scene
-        lasting_s = scene.book.timing.support_s
+        state = self._context.state
+        lasting_s = state.cache.timing.support_s
         interfaces = {
             (network, node): state
             for network, condition in now.items()
             for node, state in condition.interfaces.items()
         }
         networks = {network: condition.network for network, condition in now.items()}
-        for one in self._interfaces.look(interfaces, lasting_s, scene.now):
-            note = interface_is(*one.key, one.now)
+        for one in self._interfaces.look(interfaces, lasting_s, state.now):
+            log_entry = interface_is(*one.key, one.now)
             came_back = one.before is InterfaceState.UNAVAILABLE and one.now is InterfaceState.UP
-            if note is not None and not came_back:
-                yield note
-        for net in self._networks.look(networks, lasting_s, scene.now):
-            note = network_is(net.key, net.now)
+            if log_entry is not None and not came_back:
+                yield log_entry
+        for net in self._networks.look(networks, lasting_s, state.now):
+            log_entry = network_is(net.key, net.now)
             came_back = net.before is NetworkState.UNAVAILABLE and net.now is NetworkState.UP
-            if note is not None and not came_back:
-                yield note
+            if log_entry is not None and not came_back:
+                yield log_entry
 
-    def _of_links(self) -> Iterator[Note]:
-        scene = self._desk.scene
-        for change in self._links.look(_linked(scene), scene.book.timing.support_s, scene.now):
+    def _of_links(self) -> Iterator[LogEntry]:
+        state = self._context.state
+        for change in self._links.look(_linked(state), state.cache.timing.support_s, state.now):
             yield from self._of_link(change)
 
-    def _of_link(self, change: Change[OfLife, bool]) -> Iterator[Note]:
+    def _of_link(self, change: Change[OfLife, bool]) -> Iterator[LogEntry]:
         if not change.now:
             self._lost_at[change.key] = change.since
         elif change.key in self._lost_at:
@@ -78,16 +78,16 @@ class NetworkWatch:
             yield entries.contact_regained(node, incarnation, seconds)
 
 
-def _linked(scene: Scene) -> dict[OfLife, bool]:
+def _linked(state: CoreState) -> dict[OfLife, bool]:
     """Of each member, whether its control link stands."""
-    members = () if scene.held is None else scene.held.members
+    members = () if state.held is None else state.held.members
     return {
-        (m.node, m.incarnation): scene.agents.living(m.node, m.incarnation) is not None
+        (m.node, m.incarnation): state.agents.living(m.node, m.incarnation) is not None
         for m in members
     }
 
 
-def interface_is(network: NetworkName, node: NodeName, state: InterfaceState) -> Note | None:
+def interface_is(network: NetworkName, node: NodeName, state: InterfaceState) -> LogEntry | None:
     """What to say of a new state; nothing of Unavailable: the node's own event says it."""
     match state:
         case InterfaceState.UP:
@@ -100,7 +100,7 @@ def interface_is(network: NetworkName, node: NodeName, state: InterfaceState) ->
             return None
 
 
-def network_is(network: NetworkName, state: NetworkState) -> Note | None:
+def network_is(network: NetworkName, state: NetworkState) -> LogEntry | None:
     match state:
         case NetworkState.UP:
             return entries.network_up(network)

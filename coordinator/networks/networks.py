@@ -8,7 +8,7 @@ from coordinator.config import Network
 from coordinator.connectivity.agents import Agent
 from coordinator.networks.interfaces import Condition, NetworkState, Reach, condition
 from coordinator.store.network_rows import MigrationNetworksRow, effective
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from protocol.names import Endpoint, Member, NetworkName, NodeName, NodeState
 
 Data = dict[str, Any]
@@ -16,9 +16,9 @@ Data = dict[str, Any]
 HERE = (NodeState.UP, NodeState.PAUSED)
 
 
-def networks_of(scene: Scene) -> tuple[Network, ...]:
+def networks_of(state: CoreState) -> tuple[Network, ...]:
     """The networks as they count now: the configuration with what operators have set."""
-    return effective(scene.config.networks, scene.book.networks)
+    return effective(state.config.networks, state.cache.networks)
 
 
 # ---- which network for what
@@ -71,36 +71,36 @@ def default_order(
     return tuple(network.name for network in usable)
 
 
-def migration_setting(scene: Scene) -> MigrationNetworksRow:
+def migration_setting(state: CoreState) -> MigrationNetworksRow:
     """What counts for all VMs: what operators have set, else the configuration."""
-    config = scene.config
-    return scene.book.migration or MigrationNetworksRow(
+    config = state.config
+    return state.cache.migration or MigrationNetworksRow(
         config.migration_order, config.migration_exclude
     )
 
 
 def migration_order(
-    scene: Scene,
+    state: CoreState,
     setting: MigrationNetworksRow,
     now: Mapping[NetworkName, Condition] | None = None,
 ) -> tuple[NetworkName, ...]:
     """The networks that a live migration may use under `setting`, the first to try first."""
-    order = setting.order or default_order(networks_of(scene), now or conditions(scene))
+    order = setting.order or default_order(networks_of(state), now or conditions(state))
     return tuple(name for name in order if name not in setting.exclude)
 
 
-def migration_networks(scene: Scene, source: Member, target: Member) -> tuple[NetworkName, ...]:
+def migration_networks(state: CoreState, source: Member, target: Member) -> tuple[NetworkName, ...]:
     """What to try, best first: networks that both are on, those last seen down after the others."""
     both = _joined(source.endpoint) & _joined(target.endpoint)
-    setting = migration_setting(scene)
-    order = migration_order(scene, setting)
-    if not scene.config.networks:
+    setting = migration_setting(state)
+    order = migration_order(state, setting)
+    if not state.config.networks:
         order = tuple(sorted(both - set(setting.exclude)))
     usable = [name for name in order if name in both]
     down = {
         route.network
         for node, peer in ((source.node, target.node), (target.node, source.node))
-        if (agent := scene.agents.at(node)) is not None
+        if (agent := state.agents.at(node)) is not None
         for route in agent.routes
         if route.node == peer and not route.up
     }
@@ -110,24 +110,24 @@ def migration_networks(scene: Scene, source: Member, target: Member) -> tuple[Ne
 # ---- who is where
 
 
-def as_member(scene: Scene, agent: Agent) -> Member:
+def as_member(state: CoreState, agent: Agent) -> Member:
     """The agent as a view names it: with its addresses on the networks of the cluster.
 
     A network of role 0 is left out, so no heartbeat and no support travels there.
     """
     member = agent.as_member()
-    return replace(member, endpoint=for_cluster(networks_of(scene), member.endpoint))
+    return replace(member, endpoint=for_cluster(networks_of(state), member.endpoint))
 
 
-def is_reachable(scene: Scene, agent: Agent) -> bool:
+def is_reachable(state: CoreState, agent: Agent) -> bool:
     """It is on some network of the cluster; without one nobody would hear it (code 1569)."""
     endpoint = agent.hello.endpoint
-    return not endpoint.addresses or bool(for_cluster(networks_of(scene), endpoint).addresses)
+    return not endpoint.addresses or bool(for_cluster(networks_of(state), endpoint).addresses)
 
 
-def with_all_addresses(scene: Scene, member: Member) -> Member:
+def with_all_addresses(state: CoreState, member: Member) -> Member:
     """As its agent told of itself: a migration may be told to use a network of role 0."""
-    agent = scene.agents.living(member.node, member.incarnation)
+    agent = state.agents.living(member.node, member.incarnation)
     return member if agent is None else agent.as_member()
 
 
@@ -142,34 +142,34 @@ def _joined(endpoint: Endpoint) -> set[NetworkName]:
     return {network for network, _ in endpoint.addresses}
 
 
-def _endpoints(scene: Scene) -> dict[NodeName, Endpoint]:
+def _endpoints(state: CoreState) -> dict[NodeName, Endpoint]:
     """Where each node is, or was when it was last seen."""
-    row = scene.book.view
+    row = state.cache.view
     found = {} if row is None else {m.node: m.endpoint for m in row.view.members}
-    found.update((agent.node, agent.hello.endpoint) for agent in scene.agents)
-    return {node: found[node] for node in sorted(scene.book.nodes) if node in found}
+    found.update((agent.node, agent.hello.endpoint) for agent in state.agents)
+    return {node: found[node] for node in sorted(state.cache.nodes) if node in found}
 
 
 # ---- how they are
 
 
-def conditions(scene: Scene) -> dict[NetworkName, Condition]:
+def conditions(state: CoreState) -> dict[NetworkName, Condition]:
     """Every network of the configuration, from what the members report of their routes."""
-    endpoints = _endpoints(scene)
-    here = {node: scene.node_state(node) in HERE for node in endpoints}
-    reports = _reports(scene)
+    endpoints = _endpoints(state)
+    here = {node: state.node_state(node) in HERE for node in endpoints}
+    reports = _reports(state)
     return {
         network.name: condition(
             {node: here[node] for node, at in endpoints.items() if network.name in _joined(at)},
             reports.get(network.name, ()) if network.role > 0 else (),
         )
-        for network in networks_of(scene)
+        for network in networks_of(state)
     }
 
 
-def _reports(scene: Scene) -> dict[NetworkName, list[Reach]]:
+def _reports(state: CoreState) -> dict[NetworkName, list[Reach]]:
     """What members say of the networks on which any route is down; the others are whole."""
-    members = [a for a in scene.agents if scene.in_held_view(a.node, a.incarnation)]
+    members = [a for a in state.agents if state.in_held_view(a.node, a.incarnation)]
     down = {route.network for agent in members for route in agent.routes if not route.up}
     found: dict[NetworkName, list[Reach]] = {network: [] for network in down}
     for agent in members if down else ():
@@ -182,8 +182,8 @@ def _reports(scene: Scene) -> dict[NetworkName, list[Reach]]:
 # ---- as people see them
 
 
-def networks_data(scene: Scene) -> tuple[Data, ...]:
-    networks, now, endpoints = networks_of(scene), conditions(scene), _endpoints(scene)
+def networks_data(state: CoreState) -> tuple[Data, ...]:
+    networks, now, endpoints = networks_of(state), conditions(state), _endpoints(state)
     csv = csv_network(networks, now)
     return tuple(
         {
@@ -195,7 +195,7 @@ def networks_data(scene: Scene) -> tuple[Data, ...]:
             "auto_metric": network.auto_metric,
             "gateway": network.gateway,
             "csv": network.name == csv,
-            "migration_rate_bytes_per_s": _rate_bytes_per_s(scene, network.name),
+            "migration_rate_bytes_per_s": _rate_bytes_per_s(state, network.name),
             "interfaces": [
                 {
                     "node": node,
@@ -209,30 +209,30 @@ def networks_data(scene: Scene) -> tuple[Data, ...]:
     )
 
 
-def _rate_bytes_per_s(scene: Scene, network: NetworkName) -> int:
-    row = scene.book.networks.get(network)
+def _rate_bytes_per_s(state: CoreState, network: NetworkName) -> int:
+    row = state.cache.networks.get(network)
     return 0 if row is None else row.migration_rate_bytes_per_s
 
 
-def migration_networks_data(scene: Scene) -> Data:
-    setting = migration_setting(scene)
-    now = conditions(scene)
-    warnings = _warnings(scene, setting, now)
+def migration_networks_data(state: CoreState) -> Data:
+    setting = migration_setting(state)
+    now = conditions(state)
+    warnings = _warnings(state, setting, now)
     return {
         "order": list(setting.order),
         "exclude": list(setting.exclude),
-        "effective": list(migration_order(scene, setting, now)),
+        "effective": list(migration_order(state, setting, now)),
         "warnings": list(warnings),
         "warning": " ".join(warnings),
     }
 
 
 def _warnings(
-    scene: Scene, setting: MigrationNetworksRow, now: Mapping[NetworkName, Condition]
+    state: CoreState, setting: MigrationNetworksRow, now: Mapping[NetworkName, Condition]
 ) -> tuple[str, ...]:
     """What an operator ought to know of the order that follows from `setting`."""
-    networks = {n.name: n for n in networks_of(scene)}
-    order = [networks[n] for n in migration_order(scene, setting, now) if n in networks]
+    networks = {n.name: n for n in networks_of(state)}
+    order = [networks[n] for n in migration_order(state, setting, now) if n in networks]
     if not order:
         return ()
     first = next((n for n in order if now[n.name].network is NetworkState.UP), order[0])

@@ -12,18 +12,18 @@ from dataclasses import dataclass, field
 
 from coordinator.connectivity.agents import Agent
 from coordinator.quorum import majority
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from protocol.names import NodeName, VoteConfig, WitnessState
 
 HOLDING = (WitnessState.HELD, WitnessState.NEWER)
 """The states of a node that holds the witness; in the second one it may not carry its vote yet."""
 
 
-def vote_configs(scene: Scene) -> list[VoteConfig]:
+def vote_configs(state: CoreState) -> list[VoteConfig]:
     """The configuration that is to hold, and the one that holds if it is another; none without a
     cluster. A forced one stands alone: that the others do not count is what was sworn.
     """
-    row = scene.book.view
+    row = state.cache.view
     if row is None:
         return []
     configs = [row.view.votes]
@@ -32,34 +32,34 @@ def vote_configs(scene: Scene) -> list[VoteConfig]:
     return configs
 
 
-def holders(scene: Scene, config: VoteConfig) -> set[NodeName]:
+def holders(state: CoreState, config: VoteConfig) -> set[NodeName]:
     """Connected nodes that say that they hold the witness of `config`.
 
     Who holds it may have said so under the configuration before, and have acknowledged the newest
     view with it since then.
     """
-    row = scene.book.view
+    row = state.cache.view
     if config.witness is None or row is None:
         return set()
     newest = row.view.number if row.view.votes.witness == config.witness else None
-    same = {known.index for known in vote_configs(scene) if known.witness == config.witness}
+    same = {known.index for known in vote_configs(state) if known.witness == config.witness}
     same.add(config.index)
     return {
         agent.node
-        for agent in scene.agents
+        for agent in state.agents
         if agent.witness is not None
         and agent.witness.state in HOLDING
         and (agent.witness.index in same or agent.acked_with_witness == newest)
     }
 
 
-def with_witness(scene: Scene, config: VoteConfig, nodes: Set[NodeName]) -> bool:
+def with_witness(state: CoreState, config: VoteConfig, nodes: Set[NodeName]) -> bool:
     """Whether one of `nodes` holds the witness of `config`."""
-    return not holders(scene, config).isdisjoint(nodes)
+    return not holders(state, config).isdisjoint(nodes)
 
 
 def have_quorum(
-    scene: Scene, nodes: Set[NodeName], letting_go: Set[NodeName] = frozenset()
+    state: CoreState, nodes: Set[NodeName], letting_go: Set[NodeName] = frozenset()
 ) -> bool:
     """Whether `nodes` could make a view hold: quorums of all configurations that have a say.
 
@@ -72,16 +72,16 @@ def have_quorum(
     that very view ends its life: then one of `nodes` takes it.
     """
     return all(
-        majority.has_quorum(config, nodes, with_witness(scene, config, nodes | letting_go))
-        for config in vote_configs(scene)
+        majority.has_quorum(config, nodes, with_witness(state, config, nodes | letting_go))
+        for config in vote_configs(state)
     )
 
 
-def could_decide(scene: Scene, nodes: Set[NodeName]) -> bool:
+def could_decide(state: CoreState, nodes: Set[NodeName]) -> bool:
     """Whether `nodes` would have quorums if they held the witness, which may be gone."""
     return all(
         majority.has_quorum(config, nodes, config.witness is not None)
-        for config in vote_configs(scene)
+        for config in vote_configs(state)
     )
 
 
@@ -99,8 +99,8 @@ class Arbitration:
         """Whom to ask now, of those who are heard and may be asked; None while one is at it."""
         candidates = {agent.node: agent for agent in agents}
         since = now - self.asked_at
-        patience_s = delay_s if self._failed(candidates) else arbitration_max_s
-        if self.asked in candidates and since < patience_s:
+        timeout_s = delay_s if self._failed(candidates) else arbitration_max_s
+        if self.asked in candidates and since < timeout_s:
             return None
         untried = [agent for node, agent in candidates.items() if node not in self.tried]
         if not untried:

@@ -11,7 +11,7 @@ from dataclasses import replace
 from coordinator.quorum import majority
 from coordinator.quorum.arbitration import vote_configs, with_witness
 from coordinator.requests import Declined
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from protocol.names import (
     Member,
     NodeName,
@@ -66,14 +66,14 @@ def config_for(
     return VoteConfig(index, tuple(sorted(votes.items())), mode, witness, counted)
 
 
-def next_index(scene: Scene) -> int:
+def next_index(state: CoreState) -> int:
     """Above every vote configuration that the store or anybody else has told of."""
-    known = [config.index for config in vote_configs(scene)]
-    return max([*known, scene.highest_index], default=0) + 1
+    known = [config.index for config in vote_configs(state)]
+    return max([*known, state.highest_index], default=0) + 1
 
 
 def next_config(
-    scene: Scene,
+    state: CoreState,
     *,
     without: NodeName | None = None,
     weights: Mapping[NodeName, int] | None = None,
@@ -85,25 +85,25 @@ def next_config(
     too), or in another mode. `up` are the members of the view that it comes with. Forced votes stay
     until that ends, or a mode is set.
     """
-    row = scene.book.view
+    row = state.cache.view
     assert row is not None
     now = row.view.votes
     if now.forced and mode is None and not ends_force:
         kept = tuple((node, vote) for node, vote in now.votes if node != without)
-        return replace(now, index=next_index(scene), votes=kept)
-    dealt = {node.name: node.weight for node in scene.book.nodes.values()} | dict(weights or {})
+        return replace(now, index=next_index(state), votes=kept)
+    dealt = {node.name: node.weight for node in state.cache.nodes.values()} | dict(weights or {})
     if without is not None:
         dealt.pop(without, None)
     chosen, witness = mode or (now.mode, now.witness)
     members = {m.node for m in row.view.members} if up is None else up
-    alive = (members - {without}) if is_dynamic(scene) else None
-    idle = None if alive is None else _goes_without(scene, dealt, alive)
-    odd = _personality(scene).has(Personality.R2012)
-    return config_for(next_index(scene), chosen, witness, dealt, alive, idle, keeps_odd=odd)
+    alive = (members - {without}) if is_dynamic(state) else None
+    idle = None if alive is None else _goes_without(state, dealt, alive)
+    odd = _personality(state).has(Personality.R2012)
+    return config_for(next_index(state), chosen, witness, dealt, alive, idle, keeps_odd=odd)
 
 
-def is_dynamic(scene: Scene) -> bool:
-    cluster = scene.book.cluster
+def is_dynamic(state: CoreState) -> bool:
+    cluster = state.cache.cluster
     return (
         cluster is not None
         and cluster.personality.has(Personality.V2012)
@@ -111,27 +111,27 @@ def is_dynamic(scene: Scene) -> bool:
     )
 
 
-def _personality(scene: Scene) -> Personality:
-    return Personality.R2008 if scene.book.cluster is None else scene.book.cluster.personality
+def _personality(state: CoreState) -> Personality:
+    return Personality.R2008 if state.cache.cluster is None else state.cache.cluster.personality
 
 
-def has_configured_quorum(scene: Scene, nodes: Set[NodeName]) -> bool:
+def has_configured_quorum(state: CoreState, nodes: Set[NodeName]) -> bool:
     """Whether `nodes` would have a quorum if every configured node had its weight as its vote."""
-    row = scene.book.view
+    row = state.cache.view
     if row is None:
         return False
-    weights = {node.name: node.weight for node in scene.book.nodes.values()}
+    weights = {node.name: node.weight for node in state.cache.nodes.values()}
     static = config_for(row.view.votes.index, row.view.votes.mode, row.view.votes.witness, weights)
-    return majority.has_quorum(static, nodes, with_witness(scene, static, nodes))
+    return majority.has_quorum(static, nodes, with_witness(state, static, nodes))
 
 
 def _goes_without(
-    scene: Scene, weights: Mapping[NodeName, int], up: Set[NodeName]
+    state: CoreState, weights: Mapping[NodeName, int], up: Set[NodeName]
 ) -> NodeName | None:
     """Who has no vote if one must go without: the one that LowerQuorumPriorityNodeID names if it
     is up and has a vote, else the one with the highest id.
     """
-    cluster, nodes = scene.book.cluster, scene.book.nodes
+    cluster, nodes = state.cache.cluster, state.cache.nodes
     named = dict(cluster.properties).get("LowerQuorumPriorityNodeID", 0) if cluster else 0
     voters = [node for node, weight in weights.items() if weight and node in up]
     ids = {node: nodes[node].id if node in nodes else len(nodes) + 1 for node in voters}
@@ -141,19 +141,19 @@ def _goes_without(
     return max(voters, key=lambda node: (ids[node], node), default=None)
 
 
-def present(scene: Scene) -> set[NodeName]:
+def present(state: CoreState) -> set[NodeName]:
     """Members that can acknowledge a view now."""
-    row = scene.book.view
+    row = state.cache.view
     members: tuple[Member, ...] = () if row is None else row.view.members
     return {
         member.node
         for member in members
-        if scene.agents.living(member.node, member.incarnation) is not None
-        and not scene.silent(member.node)
+        if state.agents.living(member.node, member.incarnation) is not None
+        and not state.silent(member.node)
     }
 
 
-def why_not(scene: Scene, config: VoteConfig, nodes: Set[NodeName]) -> Declined | None:
+def why_not(state: CoreState, config: VoteConfig, nodes: Set[NodeName]) -> Declined | None:
     """Why `nodes` cannot change the votes to `config` now: quorums of what holds and of what is to
     come are needed.
 
@@ -161,12 +161,12 @@ def why_not(scene: Scene, config: VoteConfig, nodes: Set[NodeName]) -> Declined 
     wrong nobody ever will. One that goes with the change does not, either: the acknowledgement
     that it carries is one of the new configuration's witness.
     """
-    row = scene.book.view
-    if row is not None and (not row.holds or scene.now < scene.calm_until):
-        sentence = "The membership is changing just now: ask again in some seconds."
-        return Declined(409, "view-pending", sentence)
-    for known in (*vote_configs(scene), config):
-        carried = known.witness == config.witness and with_witness(scene, known, nodes)
+    row = state.cache.view
+    if row is not None and (not row.holds or state.now < state.calm_until):
+        message = "The membership is changing just now: ask again in some seconds."
+        return Declined(409, "view-pending", message)
+    for known in (*vote_configs(state), config):
+        carried = known.witness == config.witness and with_witness(state, known, nodes)
         if not majority.has_quorum(known, nodes, carried):
             have = majority.votes_of(known, nodes, carried)
             return Declined(
@@ -185,29 +185,29 @@ def _way_out(short: VoteConfig) -> str:
     return "Start more nodes, or mend the witness,"
 
 
-def would_lose_quorum(scene: Scene, leaving: NodeName, evict: bool = False) -> Declined | None:
+def would_lose_quorum(state: CoreState, leaving: NodeName, evict: bool = False) -> Declined | None:
     """Why `leaving` must not be stopped, or evicted: the members that stay would be too few.
 
     A node that is stopped keeps its votes where they are static, and hands them over where they are
     not. It lets go of the witness, which another takes.
     """
-    row = scene.book.view
+    row = state.cache.view
     if row is None:
         return None
-    here = present(scene)
+    here = present(state)
     staying = here - {leaving}
-    configs = vote_configs(scene) if evict or not is_dynamic(scene) else []
-    if evict or is_dynamic(scene):
+    configs = vote_configs(state) if evict or not is_dynamic(state) else []
+    if evict or is_dynamic(state):
         up = {member.node for member in row.view.members} - {leaving}
-        configs.append(next_config(scene, without=leaving if evict else None, up=up))
+        configs.append(next_config(state, without=leaving if evict else None, up=up))
     for config in configs:
-        carried = bool(staying) and with_witness(scene, config, here)
+        carried = bool(staying) and with_witness(state, config, here)
         if majority.has_quorum(config, staying, carried):
             continue
         have = majority.votes_of(config, staying, carried)
         word, number = ("evicted", " (5939)") if evict else ("stopped", "")
-        weightless = next_config(scene, weights={leaving: 0})
-        way = ", or set its weight to 0," if why_not(scene, weightless, here) is None else ""
+        weightless = next_config(state, weights={leaving: 0})
+        way = ", or set its weight to 0," if why_not(state, weightless, here) is None else ""
         return Declined(
             409,
             "quorum-would-be-lost",

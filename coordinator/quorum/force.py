@@ -24,34 +24,34 @@ from coordinator.quorum.assignment import (
 from coordinator.quorum.reconfigure import Reweigh, changed_view, reweighed
 from coordinator.requests import Declined, ForceQuorum
 from coordinator.store.rows import CLUSTER, VIEW, Dropped, ViewRow
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from coordinator.txn.view_history import left_by, next_number
-from coordinator.txn.writer import Draft, InternalPlan, RequestPlan
+from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
 from protocol.names import View, VoteConfig
 
 REASON = "the quorum was forced without it"
 
 
-def why_not_forced(scene: Scene, body: ForceQuorum) -> Declined | None:
+def why_not_forced(state: CoreState, body: ForceQuorum) -> Declined | None:
     """Why the quorum cannot be forced on these nodes now."""
     if not body.nodes or len(set(body.nodes)) != len(body.nodes):
-        sentence = "Name the nodes that the cluster is to run on, each once."
-        return Declined(422, "bad-nodes", sentence)
+        message = "Name the nodes that the cluster is to run on, each once."
+        return Declined(422, "bad-nodes", message)
     for node in body.nodes:
-        if node not in scene.book.nodes:
-            return preconditions.unknown_node(scene, node)
+        if node not in state.cache.nodes:
+            return preconditions.unknown_node(state, node)
     if not body.oath:
-        others = [node for node in sorted(scene.book.nodes) if node not in body.nodes]
-        sentence = (
+        others = [node for node in sorted(state.cache.nodes) if node not in body.nodes]
+        message = (
             f"Running on {', '.join(body.nodes)} without a quorum is safe only if nothing runs"
             f" anywhere else. Swear that {', '.join(others) or 'no other node'} is off or stopped,"
             " and stays so until it joins again (oath); otherwise VMs may run twice."
         )
-        return Declined(409, "oath-missing", sentence)
+        return Declined(409, "oath-missing", message)
     for node in body.nodes:
-        if scene.agents.at(node) is None:
-            sentence = f"Node {node} is not connected: start its agent, or leave it out."
-            return Declined(409, "node-unreachable", sentence)
+        if state.agents.at(node) is None:
+            message = f"Node {node} is not connected: start its agent, or leave it out."
+            return Declined(409, "node-unreachable", message)
     return None
 
 
@@ -61,14 +61,12 @@ class NotForced(RequestPlan):
 
     request: RequestId
 
-    def draft(self, scene: Scene) -> Declined:
-        if scene.book.cluster is None:
-            sentence = "There is no cluster whose quorum could be forced: form one first."
-            return Declined(409, "no-cluster", sentence)
-        sentence = (
-            "The cluster has its quorum and decides: start or join nodes in the ordinary way."
-        )
-        return Declined(409, "quorum-present", sentence)
+    def prepare(self, core_state: CoreState) -> Declined:
+        if core_state.cache.cluster is None:
+            message = "There is no cluster whose quorum could be forced: form one first."
+            return Declined(409, "no-cluster", message)
+        message = "The cluster has its quorum and decides: start or join nodes in the ordinary way."
+        return Declined(409, "quorum-present", message)
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,19 +77,19 @@ class Force(RequestPlan):
     body: ForceQuorum
     answered_when_held = True
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        row = scene.book.view
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        row = core_state.cache.view
         if row is None:
             return Declined(409, "no-cluster", "There is no cluster whose quorum could be forced.")
-        if refusal := why_not_forced(scene, self.body):
+        if refusal := why_not_forced(core_state, self.body):
             return refusal
         now, nodes = row.view.votes, tuple(sorted(self.body.nodes))
         votes = tuple((node, 1) for node in nodes)
-        config = VoteConfig(next_index(scene), votes, now.mode, now.witness, 0, forced=True)
+        config = VoteConfig(next_index(core_state), votes, now.mode, now.witness, 0, forced=True)
         members = {
-            agent.node: as_member(scene, agent)
-            for agent in scene.agents
-            if agent.node in scene.book.nodes
+            agent.node: as_member(core_state, agent)
+            for agent in core_state.agents
+            if agent.node in core_state.cache.nodes
             and agent.incarnation not in row.left
             and (agent.node in nodes or not agent.hello.prevents_quorum)
         }
@@ -103,17 +101,17 @@ class Force(RequestPlan):
             if m.incarnation not in lives
         )
         written = ViewRow(
-            View(next_number(scene), staying, config),
+            View(next_number(core_state), staying, config),
             row.held,
-            scene.term,
+            core_state.term,
             changed=True,
             dropped=(*(() if row.holds else row.dropped), *out),
             left=left_by(row, staying),
         )
-        note = entries.quorum_forced(nodes)
-        return Draft((CLUSTER,), ((VIEW, written.data()),), notes=(note,))
+        log_entry = entries.quorum_forced(nodes)
+        return WriteSet((CLUSTER,), ((VIEW, written.data()),), log_entries=(log_entry,))
 
-    def answer(self, scene: Scene) -> dict[str, object]:
+    def answer(self, state: CoreState) -> dict[str, object]:
         return {"nodes": sorted(self.body.nodes), "forced": True}
 
 
@@ -121,34 +119,34 @@ class Force(RequestPlan):
 class Unforce(InternalPlan):
     """Back to the configured votes: enough nodes are members again."""
 
-    def draft(self, scene: Scene) -> Draft | None:
-        config = unforced(scene)
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        config = unforced(core_state)
         if config is None:
             return None
-        return Draft(
+        return WriteSet(
             (CLUSTER,),
-            ((VIEW, changed_view(scene, config)),),
-            notes=(entries.force_ended(),),
+            ((VIEW, changed_view(core_state, config)),),
+            log_entries=(entries.force_ended(),),
         )
 
 
-def revote(scene: Scene) -> Unforce | Reweigh | None:
+def revote(state: CoreState) -> Unforce | Reweigh | None:
     """What the votes call for by themselves, once the membership is at rest."""
-    if unforced(scene) is not None:
+    if unforced(state) is not None:
         return Unforce()
-    return Reweigh() if reweighed(scene) is not None else None
+    return Reweigh() if reweighed(state) is not None else None
 
 
-def unforced(scene: Scene) -> VoteConfig | None:
+def unforced(state: CoreState) -> VoteConfig | None:
     """The ordinary votes, if members that are here have a quorum of them while forced ones count.
 
     In disk-only mode nobody holds a disk that has no vote: there an operator sets a mode again.
     """
-    row = scene.book.view
+    row = state.cache.view
     if row is None or not row.view.votes.forced:
         return None
-    here = present(scene)
-    if not has_configured_quorum(scene, here):
+    here = present(state)
+    if not has_configured_quorum(state, here):
         return None
-    config = next_config(scene, ends_force=True)
-    return None if why_not(scene, config, here) else config
+    config = next_config(state, ends_force=True)
+    return None if why_not(state, config, here) else config

@@ -6,7 +6,7 @@ from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
 from coordinator.quorum.arbitration import Arbitration, holders, vote_configs
 from coordinator.quorum.assignment import present
-from coordinator.txn.context import Desk, Tell
+from coordinator.txn.context import CoreContext, LogEvents
 from protocol.messages import Arbitrate
 from protocol.names import NodeName, VoteConfig, Witness, WitnessKind, WitnessState
 
@@ -19,49 +19,53 @@ class WitnessWatch:
         self._held: tuple[Witness, NodeName] | None = None
         self._told: set[NodeName] = set()
 
-    def keep(self, desk: Desk) -> None:
+    def keep(self, context: CoreContext) -> None:
         """While leading: a witness that no member holds is to be taken, needed or not."""
-        scene = desk.scene
-        config = wanting(vote_configs(scene))
+        state = context.state
+        config = wanting(vote_configs(state))
         if config is None:
             self._arbitration.settle()
             self._held = None
             return
-        here = present(scene)
-        members = [agent for agent in scene.agents if agent.node in here]
-        held = sorted(holders(scene, config) & here)
-        self._tell(desk, config, held[0] if held else None, members)
+        here = present(state)
+        members = [agent for agent in state.agents if agent.node in here]
+        held = sorted(holders(state, config) & here)
+        self._tell(context, config, held[0] if held else None, members)
         if held:
             self._arbitration.settle()
         else:
-            self.ask(desk, members)
+            self.ask(context, members)
 
-    def ask(self, desk: Desk, agents: Iterable[Agent]) -> None:
+    def ask(self, context: CoreContext, agents: Iterable[Agent]) -> None:
         """Ask one of `agents` to take it, if it is time to."""
-        scene, timing = desk.scene, desk.scene.book.timing
-        config = wanting(vote_configs(scene))
+        state, timing = context.state, context.state.cache.timing
+        config = wanting(vote_configs(state))
         if config is None:
             return
-        agent = self._arbitration.next(scene.now, agents, timing.delay_s, timing.arbitration_max_s)
+        agent = self._arbitration.next(state.now, agents, timing.delay_s, timing.arbitration_max_s)
         if agent is not None:
-            order = Arbitrate(desk.cluster, scene.term, agent.incarnation, config)
-            desk.send(agent, order)
+            order = Arbitrate(context.cluster, state.term, agent.incarnation, config)
+            context.send(agent, order)
 
     def settle(self) -> None:
         self._arbitration.settle()
 
     def _tell(
-        self, desk: Desk, config: VoteConfig, holder: NodeName | None, members: list[Agent]
+        self,
+        context: CoreContext,
+        config: VoteConfig,
+        holder: NodeName | None,
+        members: list[Agent],
     ) -> None:
         witness = config.witness
         assert witness is not None
-        notes = []
+        log_entries = []
         now = None if holder is None else (witness, holder)
         if now != self._held and holder is not None:
-            notes.append(entries.witness_taken(witness.name, holder))
+            log_entries.append(entries.witness_taken(witness.name, holder))
         elif now is None and self._held is not None and self._held[0] == witness:
             why = f"node {self._held[1]} does not hold it any more"
-            notes.append(entries.witness_failed(witness.name, why))
+            log_entries.append(entries.witness_failed(witness.name, why))
         self._held = now
         lost = {
             agent.node
@@ -70,10 +74,10 @@ class WitnessWatch:
         }
         is_share = witness.kind is WitnessKind.SHARE
         for node in sorted(lost - self._told):
-            notes.append(entries.witness_unreachable(witness.name, node, is_share))
+            log_entries.append(entries.witness_unreachable(witness.name, node, is_share))
         self._told = lost
-        if notes:
-            desk.pen.put(Tell(tuple(notes)))
+        if log_entries:
+            context.writer.put(LogEvents(tuple(log_entries)))
 
 
 def wanting(configs: Sequence[VoteConfig]) -> VoteConfig | None:

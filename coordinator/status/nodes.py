@@ -6,30 +6,30 @@ from typing import Any
 from coordinator.connectivity.agents import Agent
 from coordinator.groups.placement import node_memory_bytes, owned_bytes
 from coordinator.store.serialization import processor_data
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from protocol.installation import Management
 from protocol.names import NodeName
 
 Data = dict[str, Any]
 
 
-def nodes_data(scene: Scene) -> tuple[Data, ...]:
-    row, taken = scene.book.view, owned_bytes(scene)
+def nodes_data(state: CoreState) -> tuple[Data, ...]:
+    row, taken = state.cache.view, owned_bytes(state)
     votes = {} if row is None else dict(row.view.votes.votes)
-    return tuple(_node(scene, node, votes, taken) for node in sorted(scene.book.nodes))
+    return tuple(_node(state, node, votes, taken) for node in sorted(state.cache.nodes))
 
 
 def _node(
-    scene: Scene, name: NodeName, votes: Mapping[NodeName, int], taken: Mapping[NodeName, int]
+    state: CoreState, name: NodeName, votes: Mapping[NodeName, int], taken: Mapping[NodeName, int]
 ) -> Data:
-    row, agent = scene.book.nodes[name], scene.agents.at(name)
-    memory_bytes = node_memory_bytes(scene, name)
+    row, agent = state.cache.nodes[name], state.agents.at(name)
+    memory_bytes = node_memory_bytes(state, name)
     endpoint = None if agent is None else agent.hello.endpoint
     return {
         "name": name,
-        "state": scene.node_state(name).value,
+        "state": state.node_state(name).value,
         "votes": votes.get(name, 0),
-        "vms": sorted(vm.name for vm in scene.book.vms.values() if vm.owner == name),
+        "vms": sorted(vm.name for vm in state.cache.vms.values() if vm.owner == name),
         "id": row.id,
         "weight": row.weight,
         "stopped": row.stopped,
@@ -43,7 +43,7 @@ def _node(
         "memory_free_bytes": memory_bytes - taken.get(name, 0),
         "memory_kept_bytes": 0 if agent is None else sum(agent.kept.values()),
         "lease_s": None if agent is None else agent.lease_s,
-        "silent_s": None if agent is None else max(0.0, scene.now - agent.heard_at),
+        "silent_s": None if agent is None else max(0.0, state.now - agent.heard_at),
         "tracker": None if agent is None else agent.hello.tracker,
         "processor": None if agent is None else processor_data(agent.hello.processor),
         "addresses": {} if endpoint is None else dict(endpoint.addresses),
@@ -53,12 +53,12 @@ def _node(
     }
 
 
-def installations_data(scene: Scene) -> tuple[Data, ...]:
+def installations_data(state: CoreState) -> tuple[Data, ...]:
     """How each connected node is set up, members and others."""
-    return tuple(_installation(scene, agent) for agent in scene.agents)
+    return tuple(_installation(state, agent) for agent in state.agents)
 
 
-def _installation(scene: Scene, agent: Agent) -> Data:
+def _installation(state: CoreState, agent: Agent) -> Data:
     now, endpoint = agent.installation, agent.hello.endpoint
     services = {
         "heartbeats": f"UDP {endpoint.heartbeat_port}",
@@ -67,7 +67,7 @@ def _installation(scene: Scene, agent: Agent) -> Data:
     }
     return {
         "node": agent.node,
-        "member": agent.node in scene.book.nodes,
+        "member": agent.node in state.cache.nodes,
         "edition": now.edition.value,
         "failover_clustering": now.clustering,
         "remote_management": {way.value: way in now.managed_by for way in Management},
@@ -76,7 +76,7 @@ def _installation(scene: Scene, agent: Agent) -> Data:
     }
 
 
-def available_data(scene: Scene) -> tuple[Data, ...]:
+def available_data(state: CoreState) -> tuple[Data, ...]:
     """Connected nodes that belong to no cluster."""
     return tuple(
         {
@@ -85,6 +85,6 @@ def available_data(scene: Scene) -> tuple[Data, ...]:
             "tracker": agent.hello.tracker,
             "addresses": dict(agent.hello.endpoint.addresses),
         }
-        for agent in scene.agents
+        for agent in state.agents
         if not agent.welcomed and agent.hello.cluster is None
     )

@@ -6,7 +6,7 @@ from coordinator.connectivity.agents import Agent
 from coordinator.leadership.leading import configured_heard
 from coordinator.quorum import majority
 from coordinator.quorum.arbitration import holders, vote_configs
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from protocol.messages import WitnessStatus
 from protocol.names import NodeName, VoteConfig, WitnessState
 
@@ -39,14 +39,14 @@ NONE: Data = {
 GLANCE = ("mode", "votes", "present", "needed", "has_quorum", "forced", "may_fail")
 
 
-def quorum_data(scene: Scene, leads: bool) -> Data:
+def quorum_data(state: CoreState, leads: bool) -> Data:
     """Every voter, and the sum."""
-    configs, cluster = vote_configs(scene), scene.book.cluster
+    configs, cluster = vote_configs(state), state.cache.cluster
     if not configs or cluster is None:
         return NONE
     config = configs[-1]  # the one that holds, while another is still to hold
-    heard = {node for node in configured_heard(scene) if not leads or not scene.silent(node)}
-    witness = _witness(scene, config, heard)
+    heard = {node for node in configured_heard(state) if not leads or not state.silent(node)}
+    witness = _witness(state, config, heard)
     carried = witness is not None and witness["counted"]
     present = majority.votes_of(config, heard) + (config.witness_votes if carried else 0)
     spare = present - config.needed
@@ -63,7 +63,7 @@ def quorum_data(scene: Scene, leads: bool) -> Data:
         "personality": cluster.personality.value,
         "index": config.index,
         "pending": len(configs) > 1,
-        "nodes": [_voter(scene, node, config, heard) for node in sorted(scene.book.nodes)],
+        "nodes": [_voter(state, node, config, heard) for node in sorted(state.cache.nodes)],
     }
 
 
@@ -92,30 +92,30 @@ def _votes(number: int) -> str:
     return "vote" if number == 1 else "votes"
 
 
-def _voter(scene: Scene, node: NodeName, config: VoteConfig, heard: set[NodeName]) -> Data:
+def _voter(state: CoreState, node: NodeName, config: VoteConfig, heard: set[NodeName]) -> Data:
     votes = dict(config.votes).get(node, 0)
-    status = _status_of(scene.agents.at(node), config)
+    status = _status_of(state.agents.at(node), config)
     return {
         "name": node,
         "votes": votes,
-        "weight": scene.book.nodes[node].weight,
-        "state": scene.node_state(node).value,
+        "weight": state.cache.nodes[node].weight,
+        "state": state.node_state(node).value,
         "counted": node in heard and votes > 0,
         "witness": None if status is None else WITNESS_STATES[status.state],
     }
 
 
-def _witness(scene: Scene, config: VoteConfig, heard: set[NodeName]) -> Data | None:
+def _witness(state: CoreState, config: VoteConfig, heard: set[NodeName]) -> Data | None:
     """The witness as those who are heard find it; its vote counts while one of them carries it."""
     witness = config.witness
     if witness is None:
         return None
     found = {
         status.state
-        for agent in scene.agents
+        for agent in state.agents
         if agent.node in heard and (status := _status_of(agent, config)) is not None
     }
-    holder = min(holders(scene, config) & heard, default=None)
+    holder = min(holders(state, config) & heard, default=None)
     return {
         "name": witness.name,
         "kind": witness.kind.value,

@@ -28,7 +28,7 @@ from coordinator.status.storage import disks_data, storage_move, transfer, volum
 from coordinator.store.rows import AttemptRow, VmRow
 from coordinator.store.serialization import processor_data
 from coordinator.store.validation_row import CANCELED, RUNNING
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from protocol.names import AttemptId, GroupState, ResourceState, VmName
 
 MIGRATION_STATES: Mapping[type[machine.State], str] = {
@@ -110,18 +110,18 @@ class Picture:
         return next((part for part in parts if part["name"] == name), None)
 
 
-def picture_of(scene: Scene, phase: Phase, under_way: Mapping[AttemptId, Conducted]) -> Picture:
+def picture_of(state: CoreState, phase: Phase, under_way: Mapping[AttemptId, Conducted]) -> Picture:
     leads = phase is Phase.LEADING
-    rows = [row for _, row in sorted(scene.book.vms.items())]
-    nodes, groups = nodes_data(scene), [_glance(scene, row) for row in rows]
-    networks, votes = networks_data(scene), quorum_data(scene, leads)
-    volumes = volumes_data(scene)
-    cluster = scene.book.cluster
+    rows = [row for _, row in sorted(state.cache.vms.items())]
+    nodes, groups = nodes_data(state), [_glance(state, row) for row in rows]
+    networks, votes = networks_data(state), quorum_data(state, leads)
+    volumes = volumes_data(state)
+    cluster = state.cache.cluster
     status = {
         "cluster": None if cluster is None else cluster.name,
         "cluster_id": None if cluster is None else cluster.id,
-        "leader": scene.config.leader if leads else None,
-        "term": scene.term,
+        "leader": state.config.leader if leads else None,
+        "term": state.term,
         "quorum": glance(votes),
         "nodes": [{key: n[key] for key in ("name", "state", "votes", "vms")} for n in nodes],
         "networks": [
@@ -141,49 +141,49 @@ def picture_of(scene: Scene, phase: Phase, under_way: Mapping[AttemptId, Conduct
         status,
         nodes,
         networks,
-        tuple(_vm(scene, row) for row in rows),
-        _attempts(scene, under_way),
-        available_data(scene),
-        _view(scene),
+        tuple(_vm(state, row) for row in rows),
+        _attempts(state, under_way),
+        available_data(state),
+        _view(state),
         leads,
-        "" if leads else waiting_for(phase, scene),
+        "" if leads else waiting_for(phase, state),
         votes,
-        listed(scene.book),
-        migration_networks_data(scene),
-        partial(_in_full, scene),
-        disks_data(scene),
+        listed(state.cache),
+        migration_networks_data(state),
+        partial(_in_full, state),
+        disks_data(state),
         volumes,
-        validations_data(scene, leads),
-        installations_data(scene),
+        validations_data(state, leads),
+        installations_data(state),
     )
 
 
-def _in_full(scene: Scene, only: str | None) -> tuple[Data, ...]:
+def _in_full(state: CoreState, only: str | None) -> tuple[Data, ...]:
     if only is None:
-        return tuple(groups_data(scene))
-    row = scene.book.vms.get(VmName(only))
-    return () if row is None else (group_data(scene, row),)
+        return tuple(groups_data(state))
+    row = state.cache.vms.get(VmName(only))
+    return () if row is None else (group_data(state, row),)
 
 
-def _glance(scene: Scene, row: VmRow) -> Data:
+def _glance(state: CoreState, row: VmRow) -> Data:
     """What of a group stands in the status, and why it waits."""
     return {
         "name": row.name,
-        "state": GROUP_STATES[vm_state(scene, row)].value,
+        "state": GROUP_STATES[vm_state(state, row)].value,
         "owner": row.owner,
         "epoch": row.epoch,
-        "reason": reason(row, scene.book.group(row.name)),
+        "reason": reason(row, state.cache.group(row.name)),
     }
 
 
-def _vm(scene: Scene, row: VmRow) -> Data:
-    owner = scene.agents.living(row.owner, row.owner_incarnation)
+def _vm(state: CoreState, row: VmRow) -> Data:
+    owner = state.agents.living(row.owner, row.owner_incarnation)
     report = None if owner is None else owner.vms.get(row.name)
     fresh = report is not None and report.epoch == row.epoch
     work = row.spec.workload
     return {
         "name": row.name,
-        "state": vm_state(scene, row).value,
+        "state": vm_state(state, row).value,
         "node": row.owner,
         "epoch": row.epoch,
         "memory_bytes": row.spec.memory_bytes,
@@ -213,24 +213,24 @@ def _vm(scene: Scene, row: VmRow) -> Data:
         "attempt": row.attempt,
         "reason": row.failed or row.waiting,
         "saved": row.spec.saved is not None,
-        "storage_move": storage_move(scene, row),
-        "transfer": transfer(scene, row),
+        "storage_move": storage_move(state, row),
+        "transfer": transfer(state, row),
     }
 
 
-def _attempts(scene: Scene, under_way: Mapping[AttemptId, Conducted]) -> tuple[Data, ...]:
+def _attempts(state: CoreState, under_way: Mapping[AttemptId, Conducted]) -> tuple[Data, ...]:
     """By their numbers, also those that wait for their turn."""
-    rows = scene.book.attempts.items()
-    found = {number: _attempt(scene, row, under_way.get(number)) for number, row in rows}
-    for number, waits in scene.book.queued.items():
-        checked = admission.migration_target(scene, waits.vm, waits.target)
-        why = checked.sentence if isinstance(checked, Declined) else queue.AFTER_OTHERS
-        row = queue.as_attempt(scene, waits, why)
+    rows = state.cache.attempts.items()
+    found = {number: _attempt(state, row, under_way.get(number)) for number, row in rows}
+    for number, waits in state.cache.queued.items():
+        checked = admission.migration_target(state, waits.vm, waits.target)
+        why = checked.message if isinstance(checked, Declined) else queue.AFTER_OTHERS
+        row = queue.as_attempt(state, waits, why)
         found[number] = {**record_of(row), "state": "Queued"}
     return tuple(data for _, data in sorted(found.items()))
 
 
-def _attempt(scene: Scene, row: AttemptRow, under_way: Conducted | None) -> Data:
+def _attempt(state: CoreState, row: AttemptRow, under_way: Conducted | None) -> Data:
     """The record, and for an attempt under way what was seen of it so far."""
     if under_way is None:
         return {**record_of(row), "state": "Closed" if row.closed else "Open"}
@@ -242,12 +242,12 @@ def _attempt(scene: Scene, row: AttemptRow, under_way: Conducted | None) -> Data
         "round": max((r["round"] for r in record["rounds"]), default=None),
         "pages_sent": under_way.pages_sent,
         "pages_total": under_way.pages_total,
-        "since_s": max(0.0, scene.now - under_way.began_at),
+        "since_s": max(0.0, state.now - under_way.began_at),
     }
 
 
-def _view(scene: Scene) -> Data | None:
-    row = scene.book.view
+def _view(state: CoreState) -> Data | None:
+    row = state.cache.view
     if row is None:
         return None
     return {
@@ -255,17 +255,17 @@ def _view(scene: Scene) -> Data | None:
         "holds": row.holds,
         "held": None if row.held is None else row.held.number,
         "members": [member.node for member in row.view.members],
-        "acknowledged": sorted(acked_by(scene, row.view)),
+        "acknowledged": sorted(acked_by(state, row.view)),
         "votes_index": row.view.votes.index,
     }
 
 
-def validations_data(scene: Scene, leads: bool) -> tuple[Data, ...]:
+def validations_data(state: CoreState, leads: bool) -> tuple[Data, ...]:
     """All that are kept. A leader knows of the one that runs; any other that says so has lost the
     leader that had begun it, and nobody goes on with it.
     """
-    now, found = scene.validating, []
-    for number, row in sorted(scene.book.validations.items()):
+    now, found = state.validating, []
+    for number, row in sorted(state.cache.validations.items()):
         if now is not None and now["validation"] == number:
             found.append(now)
         elif leads and row.data["state"] == RUNNING:

@@ -8,7 +8,7 @@ from coordinator.storage.vm import delete_cleanup
 from coordinator.storage.volumes.settings import volumes_root
 from coordinator.store.disk_rows import DiskRow, DiskState
 from coordinator.store.rows import VmRow
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from protocol.disks import DiskContent, DiskRole, DiskStatus, VolumeAccess, VolumeMode
 from protocol.names import Decision, NodeName
 
@@ -26,15 +26,15 @@ DISK_CONTENTS = {
 Data = dict[str, Any]
 
 
-def disks_data(scene: Scene) -> tuple[Data, ...]:
+def disks_data(state: CoreState) -> tuple[Data, ...]:
     """Those of the cluster by number, then those that could be added."""
-    clustered = [_disk(scene, row) for row in queries.ordered(scene)]
-    more = [_available(scene, status) for status in queries.available(scene).values()]
+    clustered = [_disk(state, row) for row in queries.ordered(state)]
+    more = [_available(state, status) for status in queries.available(state).values()]
     return (*clustered, *more)
 
 
-def _disk(scene: Scene, row: DiskRow) -> Data:
-    holder = _holder(scene, row)
+def _disk(state: CoreState, row: DiskRow) -> Data:
+    holder = _holder(state, row)
     return {
         "name": row.name,
         "id": row.id,
@@ -46,23 +46,25 @@ def _disk(scene: Scene, row: DiskRow) -> Data:
         "size_bytes": row.size_bytes,
         "volume": row.volume,
         "maintenance": row.maintenance,
-        "content": _content(list(queries.seen_by(scene, row.id).values())),
-        "paths": _paths(scene, row.id),
+        "content": _content(list(queries.seen_by(state, row.id).values())),
+        "paths": _paths(state, row.id),
         "registered": sorted(r.incarnation for r in row.registrants),
-        "to_be_fenced": sorted(life.incarnation for life in fencing.departed(scene, row)),
+        "to_be_fenced": sorted(
+            incarnation.incarnation for incarnation in fencing.departed(state, row)
+        ),
         "moving_to": row.move_to,
         "reason": row.reason,
     }
 
 
-def _holder(scene: Scene, row: DiskRow) -> NodeName | None:
+def _holder(state: CoreState, row: DiskRow) -> NodeName | None:
     """Who holds the disk as the witness: nobody owns it otherwise."""
-    if row.role is not DiskRole.WITNESS or scene.held is None:
+    if row.role is not DiskRole.WITNESS or state.held is None:
         return None
-    return min(holders(scene, scene.held.votes), default=None)
+    return min(holders(state, state.held.votes), default=None)
 
 
-def _available(scene: Scene, status: DiskStatus) -> Data:
+def _available(state: CoreState, status: DiskStatus) -> Data:
     return {
         "name": "",
         "id": status.disk,
@@ -75,7 +77,7 @@ def _available(scene: Scene, status: DiskStatus) -> Data:
         "volume": "",
         "maintenance": False,
         "content": _content([status]),
-        "paths": _paths(scene, status.disk),
+        "paths": _paths(state, status.disk),
         "registered": [],
         "to_be_fenced": [],
         "moving_to": None,
@@ -87,30 +89,30 @@ def _content(found: list[DiskStatus]) -> str:
     return DISK_CONTENTS[found[0].content] if found else "unknown"
 
 
-def _paths(scene: Scene, disk: Any) -> list[Data]:
+def _paths(state: CoreState, disk: Any) -> list[Data]:
     return [
         {"node": node, "up": status.paths_up, "of": status.paths, "registered": bool(status.key)}
-        for node, status in sorted(queries.seen_by(scene, disk).items())
+        for node, status in sorted(queries.seen_by(state, disk).items())
     ]
 
 
-def volumes_data(scene: Scene) -> tuple[Data, ...]:
-    return tuple(_volume(scene, row) for row in queries.ordered(scene) if queries.is_csv(row))
+def volumes_data(state: CoreState) -> tuple[Data, ...]:
+    return tuple(_volume(state, row) for row in queries.ordered(state) if queries.is_csv(row))
 
 
-def volume_state(scene: Scene, row: DiskRow) -> str:
+def volume_state(state: CoreState, row: DiskRow) -> str:
     """One of the four states of the field."""
-    mode = queries.mode_of(scene, row)
+    mode = queries.mode_of(state, row)
     if mode in (VolumeMode.DIRECT, VolumeMode.REDIRECTED) and row.state is DiskState.PENDING:
         return VolumeMode.OFFLINE.value
     return mode.value
 
 
-def _volume(scene: Scene, row: DiskRow) -> Data:
-    owner = scene.agents.living(row.owner, row.owner_incarnation)
+def _volume(state: CoreState, row: DiskRow) -> Data:
+    owner = state.agents.living(row.owner, row.owner_incarnation)
     at_owner = queries.access_of(owner, row.id)
     nodes = []
-    for agent in queries.members(scene):
+    for agent in queries.members(state):
         access = queries.access_of(agent, row.id)
         current = access is not None and access.epoch == row.epoch
         nodes.append(
@@ -122,9 +124,9 @@ def _volume(scene: Scene, row: DiskRow) -> Data:
         )
     return {
         "name": row.volume,
-        "state": volume_state(scene, row),
+        "state": volume_state(state, row),
         "owner": row.owner if row.is_served else None,
-        "path": f"{volumes_root(scene.book.cluster)}/{row.volume}",
+        "path": f"{volumes_root(state.cache.cluster)}/{row.volume}",
         "disk": row.name,
         "disk_id": row.id,
         "epoch": row.epoch,
@@ -132,8 +134,8 @@ def _volume(scene: Scene, row: DiskRow) -> Data:
         "free_bytes": at_owner.free_bytes if at_owner else None,
         "redirected": row.redirected,
         "maintenance": row.maintenance,
-        "vms": list(queries.users_of(scene, row.volume)),
-        "being_removed": [gone.name for gone in delete_cleanup.left_on(scene, row.id)],
+        "vms": list(queries.users_of(state, row.volume)),
+        "being_removed": [gone.name for gone in delete_cleanup.left_on(state, row.id)],
         "nodes": nodes,
         "moving_to": row.move_to,
         "reason": row.reason,
@@ -145,15 +147,15 @@ def _not_yet(row: DiskRow) -> str:
     return str(access.value)
 
 
-def transfer(scene: Scene, vm: VmRow) -> Data | None:
+def transfer(state: CoreState, vm: VmRow) -> Data | None:
     """The newest export of a VM's files, or their import, under way or over."""
     row = vm.transfer
     if row is None:
         return None
-    number, copied, total = scene.transferred.get(vm.name, (0, 0, 0))
+    number, copied, total = state.transferred.get(vm.name, (0, 0, 0))
     if number != row.number:
         copied = total = 0
-    until = scene.wall if row.ended_at is None else row.ended_at
+    until = state.wall if row.ended_at is None else row.ended_at
     return {
         "transfer": row.number,
         "kind": "import" if row.inwards else "export",
@@ -167,16 +169,16 @@ def transfer(scene: Scene, vm: VmRow) -> Data | None:
     }
 
 
-def storage_move(scene: Scene, vm: VmRow) -> Data | None:
+def storage_move(state: CoreState, vm: VmRow) -> Data | None:
     """The newest move of a VM's files, under way or over."""
     move = vm.move
     if move is None:
         return None
-    number, copied, total = scene.copied.get(vm.name, (0, 0, 0))
+    number, copied, total = state.copied.get(vm.name, (0, 0, 0))
     if number != move.number:
         copied, total = 0, sum(disk.size_bytes for disk in move.spec.disks)
     words = {Decision.OPEN: "Copying", Decision.COMMITTED: "Switched", Decision.ABORTED: "Aborted"}
-    until = scene.wall if move.decided_at is None else move.decided_at
+    until = state.wall if move.decided_at is None else move.decided_at
     return {
         "move": move.number,
         "to": move.volume,

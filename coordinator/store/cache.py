@@ -46,7 +46,7 @@ PREFIXES = (
 """What a leader reads when it begins; the event log is not among it, it is only added to."""
 
 
-class Book:
+class StoreCache:
     """Exactly what the store holds, as of the newest answer. Changed by `learn` only."""
 
     def __init__(self) -> None:
@@ -105,10 +105,10 @@ class Book:
             self._records[attempt] = self.attempts[attempt].data()
         return self._records[attempt]
 
-    def learn_row(self, row: Row) -> None:
-        self.learn(row.key, row.revision, row.value)
+    def apply_row(self, row: Row) -> None:
+        self.apply(row.key, row.revision, row.value)
 
-    def learn(self, key: str, revision: int, value: Mapping[str, Any] | None) -> None:
+    def apply(self, key: str, revision: int, value: Mapping[str, Any] | None) -> None:
         """The store holds `value` under `key`; None says that it holds nothing there."""
         if value is None:
             self.revisions.pop(key, None)

@@ -10,7 +10,7 @@ from typing import Any
 
 import msgpack  # type: ignore[import-untyped]
 
-from coordinator.store.cache import PREFIXES, Book
+from coordinator.store.cache import PREFIXES, StoreCache
 from coordinator.store.disk_rows import disk_key, gone_disk_key
 from coordinator.store.group_rows import group_key
 from coordinator.store.import_row import IMPORT
@@ -43,57 +43,57 @@ class Snapshot:
     term: Term
     revision: int
     cluster: ClusterId
-    book: Book
+    cache: StoreCache
 
 
-def revision_of(book: Book) -> int:
+def revision_of(cache: StoreCache) -> int:
     """The newest transaction that the rows know of."""
-    return max(book.revisions.values(), default=0)
+    return max(cache.revisions.values(), default=0)
 
 
-def rows_of(book: Book) -> Rows:
+def rows_of(cache: StoreCache) -> Rows:
     """Every row that `book` was read from, but the import's own."""
-    rows: Rows = {COUNTER: book.counter.data()}
-    if book.cluster is not None:
-        rows[CLUSTER] = book.cluster.data()
-    if book.view is not None:
-        rows[VIEW] = book.view.data()
-    if book.migration is not None:
-        rows[MIGRATION_NETWORKS] = book.migration.data()
-    rows |= {node_key(node.name): node.data() for node in book.nodes.values()}
-    rows |= {evicted_key(gone.node): gone.data() for gone in book.evicted.values()}
-    rows |= {gone_cluster_key(gone.id): gone.data() for gone in book.gone_clusters.values()}
-    rows |= {vm_key(vm.name): vm.data() for vm in book.vms.values()}
-    rows |= {group_key(group.name): group.data() for group in book.groups.values()}
-    rows |= {deleted_key(gone.name): gone.data() for gone in book.deleted.values()}
-    rows |= {network_key(network.name): network.data() for network in book.networks.values()}
-    rows |= {disk_key(disk.id): disk.data() for disk in book.disks.values()}
-    rows |= {gone_disk_key(gone.id): gone.data() for gone in book.gone_disks.values()}
-    rows |= {queued_key(waits.id): waits.data() for waits in book.queued.values()}
-    closed = sorted(book.attempts.keys() - book.unclosed.keys(), reverse=True)[:CLOSED_MAX]
-    rows |= {attempt_key(number): book.record(number) for number in closed}
-    rows |= {attempt_key(number): row.data() for number, row in book.unclosed.items()}
+    rows: Rows = {COUNTER: cache.counter.data()}
+    if cache.cluster is not None:
+        rows[CLUSTER] = cache.cluster.data()
+    if cache.view is not None:
+        rows[VIEW] = cache.view.data()
+    if cache.migration is not None:
+        rows[MIGRATION_NETWORKS] = cache.migration.data()
+    rows |= {node_key(node.name): node.data() for node in cache.nodes.values()}
+    rows |= {evicted_key(gone.node): gone.data() for gone in cache.evicted.values()}
+    rows |= {gone_cluster_key(gone.id): gone.data() for gone in cache.gone_clusters.values()}
+    rows |= {vm_key(vm.name): vm.data() for vm in cache.vms.values()}
+    rows |= {group_key(group.name): group.data() for group in cache.groups.values()}
+    rows |= {deleted_key(gone.name): gone.data() for gone in cache.deleted.values()}
+    rows |= {network_key(network.name): network.data() for network in cache.networks.values()}
+    rows |= {disk_key(disk.id): disk.data() for disk in cache.disks.values()}
+    rows |= {gone_disk_key(gone.id): gone.data() for gone in cache.gone_disks.values()}
+    rows |= {queued_key(waits.id): waits.data() for waits in cache.queued.values()}
+    closed = sorted(cache.attempts.keys() - cache.unclosed.keys(), reverse=True)[:CLOSED_MAX]
+    rows |= {attempt_key(number): cache.record(number) for number in closed}
+    rows |= {attempt_key(number): row.data() for number, row in cache.unclosed.items()}
     return rows
 
 
-def packed(book: Book) -> bytes:
-    return zlib.compress(msgpack.packb([FORMAT, sorted(rows_of(book).items())]), 1)
+def packed(cache: StoreCache) -> bytes:
+    return zlib.compress(msgpack.packb([FORMAT, sorted(rows_of(cache).items())]), 1)
 
 
 def unpacked(content: bytes, term: Term, revision: int) -> Snapshot:
     """What `packed` made of a cluster's database; `Damaged` if it is anything else."""
     rows = _rows_in(content)
-    book = Book()
+    cache = StoreCache()
     for key, value in rows.items():
         try:
-            book.learn(key, revision, value)
+            cache.apply(key, revision, value)
         except Exception as error:  # any value may stand where another is wanted
             raise Damaged(f"row {key} is not of its kind ({error!r})") from error
-    if book.cluster is None or book.view is None:
+    if cache.cluster is None or cache.view is None:
         raise Damaged("it has no cluster or no view")
-    if rows_of(book).keys() != rows.keys() | {COUNTER}:
+    if rows_of(cache).keys() != rows.keys() | {COUNTER}:
         raise Damaged("its rows are not under their keys")
-    return Snapshot(term, revision, book.cluster.id, book)
+    return Snapshot(term, revision, cache.cluster.id, cache)
 
 
 def _rows_in(content: bytes) -> Rows:

@@ -150,4 +150,4 @@ def _registrants_data(registrants: tuple[Registrant, ...]) -> list[list[Any]]:
 
 
 def _read_registrants(data: Any) -> tuple[Registrant, ...]:
-    return tuple(Registrant(life, number, to) for life, number, to in data)
+    return tuple(Registrant(incarnation, number, to) for incarnation, number, to in data)

@@ -94,8 +94,8 @@ def checked(
     for said, value in settings:
         name = proper.get(said.lower())
         if name is None:
-            sentence = unknown("setting", said, kinds, f"{of} has {', '.join(kinds)}")
-            return Declined(404, "unknown-property", sentence)
+            message = unknown("setting", said, kinds, f"{of} has {', '.join(kinds)}")
+            return Declined(404, "unknown-property", message)
         got: Value | Declined
         match kinds[name]:
             case Number() as number:
@@ -133,6 +133,6 @@ def _names(name: str, value: object, nodes: Mapping[str, str] | None) -> tuple[s
         return tuple(dict.fromkeys(value))
     for node in value:
         if node.lower() not in nodes:
-            sentence = unknown("node", node, nodes.values(), f"{name} names those of the cluster")
-            return Declined(404, "unknown-node", sentence)
+            message = unknown("node", node, nodes.values(), f"{name} names those of the cluster")
+            return Declined(404, "unknown-node", message)
     return tuple(dict.fromkeys(nodes[node.lower()] for node in value))

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from coordinator.store.serialization import Data, read_travel, travel_data
-from protocol.migration_options import Travel
+from protocol.migration_options import MigrationOptions
 from protocol.names import AttemptId, NodeName, Priority, Verify, VmName
 
 
@@ -21,7 +21,7 @@ class QueuedRow:
     target: NodeName | None
     policy: str
     verify: Verify
-    travel: Travel
+    travel: MigrationOptions
     priority: Priority
     asked_at: float
 

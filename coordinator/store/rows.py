@@ -18,7 +18,7 @@ from coordinator.store.serialization import (
 )
 from coordinator.store.transfer_rows import Transfer
 from protocol.messages import RoundRecord
-from protocol.migration_options import AS_USUAL, Travel
+from protocol.migration_options import AS_USUAL, MigrationOptions
 from protocol.names import (
     AttemptId,
     ClusterId,
@@ -282,7 +282,7 @@ class AttemptRow:
     waited_s: float = 0.0
     """How long the guest ran on, its pages copied, because no coordinator could be told."""
 
-    travel: Travel = AS_USUAL
+    travel: MigrationOptions = AS_USUAL
     rates: tuple[tuple[NetworkName, int], ...] = ()
     """The limits of networks, in bytes per second, as they were when it began."""
 

@@ -6,7 +6,7 @@ from functools import cache
 from typing import Any
 
 from protocol.messages import RoundRecord
-from protocol.migration_options import AS_USUAL, Compress, Marking, Travel
+from protocol.migration_options import AS_USUAL, Compress, Marking, MigrationOptions
 from protocol.names import (
     Endpoint,
     Fill,
@@ -49,16 +49,16 @@ def round_data(record: RoundRecord) -> dict[str, Any]:
     return all_of(record)
 
 
-def travel_data(travel: Travel) -> dict[str, Any]:
+def travel_data(travel: MigrationOptions) -> dict[str, Any]:
     return {**all_of(travel), "compress": travel.compress.value, "marking": travel.marking.value}
 
 
-def read_travel(data: Data | None) -> Travel:
+def read_travel(data: Data | None) -> MigrationOptions:
     """None: it is from before there was a choice."""
     if data is None:
         return AS_USUAL
-    read = known(Travel, data)
-    return Travel(
+    read = known(MigrationOptions, data)
+    return MigrationOptions(
         **{**read, "compress": Compress(read["compress"]), "marking": Marking(read["marking"])}
     )
 

@@ -4,19 +4,19 @@ from dataclasses import dataclass, field
 
 from coordinator.actions import Action, Answer, CloseLink, Send
 from coordinator.connectivity.agents import Agent
-from coordinator.eventlog.entries import Note
+from coordinator.eventlog.entries import LogEntry
 from coordinator.events import LinkId, RequestId, WorkId
 from coordinator.requests import Response
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, InternalPlan, Pen
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import InternalPlan, TxnWriter, WriteSet
 from protocol.messages import ToAgent
 from protocol.names import ClusterId
 
 
 @dataclass(slots=True)
-class Desk:
-    scene: Scene
-    pen: Pen = field(default_factory=Pen)
+class CoreContext:
+    state: CoreState
+    writer: TxnWriter = field(default_factory=TxnWriter)
     out: list[Action] = field(default_factory=list)
     works: int = 0
     look: bool = False
@@ -24,7 +24,7 @@ class Desk:
 
     @property
     def cluster(self) -> ClusterId:
-        row = self.scene.book.cluster
+        row = self.state.cache.cluster
         assert row is not None, "nobody is addressed before there is a cluster"
         return row.id
 
@@ -46,16 +46,16 @@ class Desk:
         return actions
 
     def hang_up(self, link: LinkId, reason: str) -> None:
-        self.scene.agents.forget(link)
+        self.state.agents.forget(link)
         self.out.append(CloseLink(link, reason))
         self.look = True
 
 
 @dataclass(frozen=True, slots=True)
-class Tell(InternalPlan):
+class LogEvents(InternalPlan):
     """Lines for the event log that come with no decision."""
 
-    notes: tuple[Note, ...]
+    notes: tuple[LogEntry, ...]
 
-    def draft(self, scene: Scene) -> Draft:
-        return Draft(notes=self.notes)
+    def prepare(self, core_state: CoreState) -> WriteSet:
+        return WriteSet(log_entries=self.notes)

@@ -8,7 +8,7 @@ from coordinator.connectivity.agents import Agents
 from coordinator.connectivity.regroup import Regroup
 from coordinator.connectivity.rejoin_backoff import Returns
 from coordinator.multicluster.neighbours import Neighbours
-from coordinator.store.cache import Book
+from coordinator.store.cache import StoreCache
 from protocol.names import (
     Incarnation,
     NodeName,
@@ -26,12 +26,12 @@ lacks some; a number further up was never given out, and all that follow would s
 
 
 @dataclass(slots=True)
-class Scene:
+class CoreState:
     """What is known at this moment."""
 
     config: CoordinatorConfig
     now: float
-    book: Book = field(default_factory=Book)
+    cache: StoreCache = field(default_factory=StoreCache)
     agents: Agents = field(default_factory=Agents)
     term: Term = Term(0)
     led_at: float = 0.0
@@ -65,9 +65,9 @@ class Scene:
         """A leader begins. What went before it did not see, so it waits for what may be under way:
         votes that have just changed, or a force.
         """
-        self.led_at, self.regroup, row = self.now, Regroup(), self.book.view
+        self.led_at, self.regroup, row = self.now, Regroup(), self.cache.view
         is_new = row is not None and row.changed and (row.holds or row.view.votes.forced)
-        self.calm_until = self.now + self.book.calm_s if is_new else 0.0
+        self.calm_until = self.now + self.cache.calm_s if is_new else 0.0
 
     @property
     def wall(self) -> float:
@@ -77,7 +77,7 @@ class Scene:
     @property
     def held(self) -> View | None:
         """The newest view that is known to hold."""
-        return None if self.book.view is None else self.book.view.held
+        return None if self.cache.view is None else self.cache.view.held
 
     def in_held_view(self, node: NodeName | None, incarnation: Incarnation | None) -> bool:
         held = self.held
@@ -90,7 +90,7 @@ class Scene:
 
     def may_own(self, node: NodeName, incarnation: Incarnation) -> bool:
         """This life of `node` may be given VMs: it is in the held view and not on its way out."""
-        row = self.book.view
+        row = self.cache.view
         return (
             row is not None
             and self.in_held_view(node, incarnation)
@@ -102,7 +102,7 @@ class Scene:
         agent = self.agents.at(node)
         if agent is None or not agent.welcomed:
             return True
-        return self.now - max(agent.heard_at, self.led_at) > self.book.timing.support_s
+        return self.now - max(agent.heard_at, self.led_at) > self.cache.timing.support_s
 
     def last_heard(self, node: NodeName, incarnation: Incarnation) -> float | None:
         """When that life last reported, by the wall clock; None if it never did to this leader."""
@@ -124,7 +124,7 @@ class Scene:
         until it is out, like one that is paused; one that was just taken in accepts none until all
         others were seen to hear it.
         """
-        row = self.book.nodes.get(node)
+        row = self.cache.nodes.get(node)
         agent = self.agents.at(node)
         incarnation = None if self.held is None else self.held.incarnation_of(node)
         if incarnation is not None and (

@@ -3,18 +3,18 @@
 from collections.abc import Iterable
 
 from coordinator.store.rows import ViewRow
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from protocol.names import Incarnation, Member, ViewNumber
 
 LEFT_MAX = 512
 """How many incarnations that left are remembered; each restart of an agent makes one."""
 
 
-def next_number(scene: Scene) -> ViewNumber:
+def next_number(state: CoreState) -> ViewNumber:
     """Above every view that the store or any agent has told of."""
-    row = scene.book.view
+    row = state.cache.view
     known = 0 if row is None else row.view.number
-    return ViewNumber(max(known, scene.highest_view) + 1)
+    return ViewNumber(max(known, state.highest_view) + 1)
 
 
 def left_by(row: ViewRow, members: Iterable[Member]) -> tuple[Incarnation, ...]:

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final, Protocol, final
 
 from coordinator.actions import Transact
-from coordinator.eventlog.entries import Note
+from coordinator.eventlog.entries import LogEntry
 from coordinator.events import RequestId, WorkId
 from coordinator.requests import Declined
 from coordinator.store.interface import (
@@ -26,7 +26,7 @@ from coordinator.store.interface import (
     Txn,
 )
 from coordinator.store.rows import COUNTER, CounterRow, event_key
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from protocol.names import AttemptId
 
 REPEAT_FIRST_S = 0.05
@@ -34,13 +34,13 @@ REPEAT_LAST_S = 1.0
 
 
 @dataclass(frozen=True, slots=True)
-class Draft:
+class WriteSet:
     """What a plan wants written. `relies`: what must be as it was, besides what is written."""
 
-    relies: tuple[str, ...] = ()
+    read_set: tuple[str, ...] = ()
     puts: tuple[tuple[str, dict[str, Any]], ...] = ()
     deletes: tuple[str, ...] = ()
-    notes: tuple[Note, ...] = ()
+    log_entries: tuple[LogEntry, ...] = ()
     attempt: AttemptId | None = None
     """The id that the plan takes for a new attempt; the counter follows it."""
 
@@ -62,10 +62,10 @@ class Plan(Protocol):
     def answered_when_held(self) -> bool:
         """Whether `answer` is delayed until the newest view holds."""
 
-    def draft(self, scene: Scene) -> Draft | Declined | None:
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined | None:
         """What to write; a refusal; or None when there is nothing to do any more."""
 
-    def answer(self, scene: Scene) -> dict[str, Any] | None:
+    def answer(self, state: CoreState) -> dict[str, Any] | None:
         """Return the response body after the commit, or None to leave it to `on_commit`."""
 
 
@@ -76,7 +76,7 @@ class RequestPlan:
 
     answered_when_held = False
 
-    def answer(self, scene: Scene) -> dict[str, Any] | None:
+    def answer(self, state: CoreState) -> dict[str, Any] | None:
         return None
 
 
@@ -89,7 +89,7 @@ class InternalPlan:
     answered_when_held: Final = False
 
     @final
-    def answer(self, scene: Scene) -> None:
+    def answer(self, state: CoreState) -> None:
         return None
 
 
@@ -98,7 +98,7 @@ class Written:
     """The store has it, as of now for everybody."""
 
     plan: Plan
-    draft: Draft
+    draft: WriteSet
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,7 +122,7 @@ Outcome = Written | Dropped | Lost
 @dataclass(slots=True)
 class _Writing:
     plan: Plan
-    draft: Draft
+    draft: WriteSet
     txn: Txn
     stamp: list[int]
     work: WorkId | None
@@ -130,7 +130,7 @@ class _Writing:
     repeat_at: float = field(default=float("inf"))
 
 
-class Pen:
+class TxnWriter:
     """Feeds one plan at a time to the store. `take` and `answered` tell what has come of plans."""
 
     def __init__(self) -> None:
@@ -170,45 +170,45 @@ class Pen:
     def wake_at(self) -> float:
         return float("inf") if self._writing is None else self._writing.repeat_at
 
-    def take(self, scene: Scene, work: WorkId) -> tuple[list[Outcome], Transact | None]:
+    def take(self, state: CoreState, work: WorkId) -> tuple[list[Outcome], Transact | None]:
         """Begin the next transaction, or repeat an indefinite one whose time has come."""
         if self._writing is not None:
-            return [], self._repeat(self._writing, scene.now, work)
+            return [], self._repeat(self._writing, state.now, work)
         outcomes: list[Outcome] = []
         while self._waiting:
             plan = self._waiting.popleft()
             self._known.discard(plan)
-            draft = plan.draft(scene)
-            if not isinstance(draft, Draft):
-                outcomes.append(Dropped(plan, draft))
+            write_set = plan.prepare(state)
+            if not isinstance(write_set, WriteSet):
+                outcomes.append(Dropped(plan, write_set))
                 continue
             self._known.add(plan)
             self._seq += 1
-            stamp = [int(scene.term), self._seq]
-            txn = _transaction(draft, scene, stamp)
-            self._writing = _Writing(plan, draft, txn, stamp, work)
+            stamp = [int(state.term), self._seq]
+            txn = _transaction(write_set, state, stamp)
+            self._writing = _Writing(plan, write_set, txn, stamp, work)
             return outcomes, Transact(work, txn)
         return outcomes, None
 
-    def answered(self, work: WorkId, result: Result, scene: Scene) -> list[Outcome]:
+    def answered(self, work: WorkId, result: Result, state: CoreState) -> list[Outcome]:
         """What the store said. An answer to a question that was given up is not looked at."""
         writing = self._writing
         if writing is None or writing.work != work:
             return []
         match result:
             case Applied(revision):
-                return [self._applied(writing, revision, scene)]
+                return [self._applied(writing, revision, state)]
             case Indefinite():
                 writing.work = None
                 wait_s = 0.0 if writing.tries == 1 else REPEAT_FIRST_S * 2 ** (writing.tries - 2)
-                writing.repeat_at = scene.now + min(wait_s, REPEAT_LAST_S)
+                writing.repeat_at = state.now + min(wait_s, REPEAT_LAST_S)
                 return []
             case Conflict(rows):
                 for row in rows:
                     if row.key == COUNTER and _stamp(row) == writing.stamp:
-                        return [self._applied(writing, row.revision, scene)]
+                        return [self._applied(writing, row.revision, state)]
                 for row in rows:
-                    scene.book.learn_row(row)
+                    state.cache.apply_row(row)
                 self._writing = None
                 self._waiting.appendleft(writing.plan)
                 return []
@@ -227,11 +227,11 @@ class Pen:
         writing.repeat_at = float("inf")
         return Transact(work, writing.txn)
 
-    def _applied(self, writing: _Writing, revision: int, scene: Scene) -> Outcome:
+    def _applied(self, writing: _Writing, revision: int, state: CoreState) -> Outcome:
         for put in writing.txn.puts:
-            scene.book.learn(put.key, revision, put.value)
+            state.cache.apply(put.key, revision, put.value)
         for delete in writing.txn.deletes:
-            scene.book.learn(delete.key, revision, None)
+            state.cache.apply(delete.key, revision, None)
         self._known.discard(writing.plan)
         self._writing = None
         return Written(writing.plan, writing.draft)
@@ -241,24 +241,24 @@ def _stamp(row: Row) -> list[int]:
     return [] if row.value is None else list(row.value.get("by", ()))
 
 
-def _transaction(draft: Draft, scene: Scene, stamp: list[int]) -> Txn:
+def _transaction(write_set: WriteSet, state: CoreState, stamp: list[int]) -> Txn:
     """The draft with its event rows, the counter, the stamp, and a compare for every row in it."""
-    if not (draft.puts or draft.deletes or draft.notes):
-        return Txn(int(scene.term))
-    book = scene.book
-    counter = book.counter
-    puts = [Put(key, {**value, "by": stamp}) for key, value in draft.puts]
-    for index, note in enumerate(draft.notes, start=counter.events + 1):
-        puts.append(Put(event_key(index), note.data(scene.wall, scene.term)))
-    attempts = counter.attempts if draft.attempt is None else int(draft.attempt)
-    counted = CounterRow(counter.events + len(draft.notes), attempts)
+    if not (write_set.puts or write_set.deletes or write_set.log_entries):
+        return Txn(int(state.term))
+    cache = state.cache
+    counter = cache.counter
+    puts = [Put(key, {**value, "by": stamp}) for key, value in write_set.puts]
+    for index, log_entry in enumerate(write_set.log_entries, start=counter.events + 1):
+        puts.append(Put(event_key(index), log_entry.data(state.wall, state.term)))
+    attempts = counter.attempts if write_set.attempt is None else int(write_set.attempt)
+    counted = CounterRow(counter.events + len(write_set.log_entries), attempts)
     puts.append(Put(COUNTER, {**counted.data(), "by": stamp}))
     compared = dict.fromkeys(
-        (*draft.relies, *(key for key, _ in draft.puts), *draft.deletes, COUNTER)
+        (*write_set.read_set, *(key for key, _ in write_set.puts), *write_set.deletes, COUNTER)
     )
     return Txn(
-        term=int(scene.term),
-        compares=tuple(Compare(key, book.revision(key)) for key in compared),
+        term=int(state.term),
+        compares=tuple(Compare(key, cache.revision(key)) for key in compared),
         puts=tuple(puts),
-        deletes=tuple(Delete(key) for key in draft.deletes),
+        deletes=tuple(Delete(key) for key in write_set.deletes),
     )

@@ -34,7 +34,7 @@ class Step:
     doing: str
     stage: Stage
     tasks: Mapping[NodeName, Task]
-    patience_s: float
+    timeout_s: float
 
 
 Course = Generator[Step, Answers, None]

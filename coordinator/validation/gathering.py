@@ -8,7 +8,7 @@ from coordinator.requests import Declined
 from coordinator.status.quorum import quorum_data
 from coordinator.status.storage import disks_data, volumes_data
 from coordinator.storage.disks import queries
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from coordinator.validation.advice import advised_against
 from coordinator.validation.facts import Facts, NodeFacts
 from protocol.disks import DiskId
@@ -18,58 +18,58 @@ from protocol.suggestions import unknown
 AWAY = "it is not connected to the coordinator."
 
 
-def nodes_of(scene: Scene, named: tuple[NodeName, ...]) -> tuple[NodeName, ...] | Declined:
+def nodes_of(state: CoreState, named: tuple[NodeName, ...]) -> tuple[NodeName, ...] | Declined:
     """All that are tested together; a member of the cluster brings the others along."""
-    members = scene.book.nodes.keys()
-    waiting = {agent.node for agent in scene.agents} - members
+    members = state.cache.nodes.keys()
+    waiting = {agent.node for agent in state.agents} - members
     if not named:
         named = tuple(members or waiting)
     for node in named:
         if node not in members | waiting:
             known = sorted(members | waiting)
             there = f"there is {', '.join(known)}" if known else "none is connected"
-            sentence = unknown("node", node, known, there)
-            return Declined(404, "unknown-node", sentence)
+            message = unknown("node", node, known, there)
+            return Declined(404, "unknown-node", message)
     if not named:
         return Declined(409, "no-nodes", "There is no node to be validated: start some first.")
     chosen = set(named) | (members if members & set(named) else set())
     return tuple(sorted(chosen))
 
 
-def gather(scene: Scene, nodes: tuple[NodeName, ...]) -> Facts:
+def gather(state: CoreState, nodes: tuple[NodeName, ...]) -> Facts:
     """What is known before anything is measured."""
-    has_cluster = scene.book.cluster is not None and bool(scene.book.nodes.keys() & set(nodes))
+    has_cluster = state.cache.cluster is not None and bool(state.cache.nodes.keys() & set(nodes))
     return Facts(
-        tuple(_node(scene, node) for node in nodes),
-        networks_of(scene),
-        scene.book.timing,
-        in_use(scene),
-        cluster=_cluster(scene) if has_cluster else None,
-        advice=advised_against(scene),
+        tuple(_node(state, node) for node in nodes),
+        networks_of(state),
+        state.cache.timing,
+        in_use(state),
+        cluster=_cluster(state) if has_cluster else None,
+        advice=advised_against(state),
     )
 
 
-def in_use(scene: Scene) -> dict[DiskId, str]:
+def in_use(state: CoreState) -> dict[DiskId, str]:
     """The disks of the cluster, and what each is there; those of others with whose they are."""
-    others = scene.neighbours.disks.items()
+    others = state.neighbours.disks.items()
     return {
         **{disk: f"a disk of the cluster {cluster}" for disk, cluster in others},
-        **{row.id: f"{row.name} ({row.role.value})" for row in queries.ordered(scene)},
+        **{row.id: f"{row.name} ({row.role.value})" for row in queries.ordered(state)},
     }
 
 
-def _node(scene: Scene, node: NodeName) -> NodeFacts:
-    agent = scene.agents.at(node)
+def _node(state: CoreState, node: NodeName) -> NodeFacts:
+    agent = state.agents.at(node)
     if agent is None:
         return NodeFacts(node, trouble=AWAY)
     return NodeFacts(node, agent.hello.endpoint, agent.hello.processor, agent.installation)
 
 
-def _cluster(scene: Scene) -> dict[str, Any]:
+def _cluster(state: CoreState) -> dict[str, Any]:
     return {
-        "disks": disks_data(scene),
-        "networks": networks_data(scene),
-        "groups": tuple(groups_data(scene)),
-        "volumes": volumes_data(scene),
-        "quorum": quorum_data(scene, True),
+        "disks": disks_data(state),
+        "networks": networks_data(state),
+        "groups": tuple(groups_data(state)),
+        "volumes": volumes_data(state),
+        "quorum": quorum_data(state, True),
     }

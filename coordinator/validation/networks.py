@@ -48,8 +48,8 @@ def network_configuration(facts: Facts) -> Finding:
             )
     if facts.networks and not any(network.role for network in facts.networks):
         found.fail("No network may be used by the cluster: give one the role 1 or 3.")
-    for sentence in facts.advice:
-        found.warn(sentence)
+    for message in facts.advice:
+        found.warn(message)
     found.tables = [Table("Networks", ("Network", "Subnet", "Use", "Adapters"), tuple(rows))]
     return found
 

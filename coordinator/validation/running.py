@@ -12,9 +12,9 @@ from coordinator.events import RequestId
 from coordinator.requests import Accepted, CancelValidation, Declined, Request, ValidateNodes
 from coordinator.store import validation_row
 from coordinator.store.validation_row import validation_key
-from coordinator.txn.context import Desk
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, InternalPlan, Plan, RequestPlan
+from coordinator.txn.context import CoreContext
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import InternalPlan, Plan, RequestPlan, WriteSet
 from coordinator.validation import gathering, results
 from coordinator.validation.catalogue import TESTS, Stage, UnknownTest, ValidationTest, chosen
 from coordinator.validation.course import Answers, Course, Step, course, leaving
@@ -36,25 +36,25 @@ class Begin(RequestPlan):
     request: RequestId
     body: ValidateNodes
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        if scene.validating is not None:
-            number = scene.validating["validation"]
-            sentence = f"Validation {number} is running: wait for its end, or cancel it."
-            return Declined(409, "validation-runs", sentence)
-        nodes = gathering.nodes_of(scene, self.body.nodes)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        if core_state.validating is not None:
+            number = core_state.validating["validation"]
+            message = f"Validation {number} is running: wait for its end, or cancel it."
+            return Declined(409, "validation-runs", message)
+        nodes = gathering.nodes_of(core_state, self.body.nodes)
         if isinstance(nodes, Declined):
             return nodes
         try:
             if not chosen(self.body.include, self.body.ignore):
-                sentence = "No test is left: ignore fewer, or include more."
-                return Declined(422, "no-tests", sentence)
+                message = "No test is left: ignore fewer, or include more."
+                return Declined(422, "no-tests", message)
         except UnknownTest as error:
             return Declined(422, "unknown-test", str(error))
-        known = scene.book.validations
+        known = core_state.cache.validations
         number = max(known, default=0) + 1
-        row = results.begun(number, self.body.report, nodes, scene.wall, int(scene.term))
+        row = results.begun(number, self.body.report, nodes, core_state.wall, int(core_state.term))
         older = sorted(known)[: max(0, len(known) + 1 - KEPT)]
-        return Draft(
+        return WriteSet(
             puts=((validation_key(number), row),), deletes=tuple(map(validation_key, older))
         )
 
@@ -64,12 +64,12 @@ class Cancel(RequestPlan):
     request: RequestId
     validation: int
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        now = scene.validating
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        now = core_state.validating
         if now is None or now["validation"] != self.validation:
-            sentence = f"There is no validation {self.validation} that runs."
-            return Declined(409, "not-running", sentence)
-        return Draft()
+            message = f"There is no validation {self.validation} that runs."
+            return Declined(409, "not-running", message)
+        return WriteSet()
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,12 +78,12 @@ class Keep(InternalPlan):
 
     validation: int
 
-    def draft(self, scene: Scene) -> Draft | None:
-        row = scene.validating
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        row = core_state.validating
         if row is None or row["validation"] != self.validation:
             return None
-        note = entries.nodes_validated(tuple(row["nodes"]), row["report"], row["result"])
-        return Draft(puts=((validation_key(self.validation), row),), notes=(note,))
+        log_entry = entries.nodes_validated(tuple(row["nodes"]), row["report"], row["result"])
+        return WriteSet(puts=((validation_key(self.validation), row),), log_entries=(log_entry,))
 
 
 def validation_plan(request: RequestId, body: Request) -> Plan | None:
@@ -114,8 +114,8 @@ class Running:
 class Validations:
     """At most one runs at a time: it has the disks to itself."""
 
-    def __init__(self, desk: Desk) -> None:
-        self._desk = desk
+    def __init__(self, context: CoreContext) -> None:
+        self._context = context
         self._now: Running | None = None
         self._questions = 0
 
@@ -123,20 +123,20 @@ class Validations:
 
     def begin(self, plan: Begin) -> None:
         """Its row is written."""
-        scene = self._desk.scene
-        number = max(scene.book.validations)
-        row = scene.book.validations[number].data
+        state = self._context.state
+        number = max(state.cache.validations)
+        row = state.cache.validations[number].data
         wanted = chosen(plan.body.include, plan.body.ignore)
-        facts = gathering.gather(scene, tuple(map(NodeName, row["nodes"])))
+        facts = gathering.gather(state, tuple(map(NodeName, row["nodes"])))
         last = max(test.stage for test in TESTS if test.name in wanted)
-        scene.validating = {**row, "total": len(wanted)}
-        self._now = Running(facts, wanted, course(facts, last), scene.wall)
-        self._desk.answer(plan.request, Accepted({"validation": number}))
+        state.validating = {**row, "total": len(wanted)}
+        self._now = Running(facts, wanted, course(facts, last), state.wall)
+        self._context.answer(plan.request, Accepted({"validation": number}))
         self._go_on(None)
 
     def cancel(self, plan: Cancel) -> None:
         now = self._now
-        self._desk.answer(plan.request, Accepted({"validation": plan.validation}))
+        self._context.answer(plan.request, Accepted({"validation": plan.validation}))
         if now is not None:
             now.course.close()
             if now.step is not None and now.step.stage is Stage.TRY:
@@ -146,14 +146,14 @@ class Validations:
 
     def give_up(self) -> None:
         """This coordinator leads no more."""
-        self._now, self._desk.scene.validating = None, None
+        self._now, self._context.state.validating = None, None
 
     # ---- what nodes say
 
     def told(self, agent: Agent, message: Measured) -> None:
         now = self._now
         asked = None if now is None else now.asked.get(message.request)
-        is_mine = message.term == self._desk.scene.term
+        is_mine = message.term == self._context.state.term
         if now is None or not is_mine or asked != (agent.node, agent.incarnation):
             return  # of another validation or leader, or too late
         del now.asked[message.request]
@@ -163,12 +163,12 @@ class Validations:
 
     def tick(self) -> None:
         """Whoever is silent for too long, or gone, is not waited for."""
-        now, scene = self._now, self._desk.scene
+        now, state = self._now, self._context.state
         if now is None or now.step is None:
             return
-        for request, (node, life) in list(now.asked.items()):
-            agent = scene.agents.at(node)
-            if scene.now >= now.until or agent is None or agent.incarnation != life:
+        for request, (node, incarnation) in list(now.asked.items()):
+            agent = state.agents.at(node)
+            if state.now >= now.until or agent is None or agent.incarnation != incarnation:
                 del now.asked[request]
         if not now.asked:
             self._go_on(now.answers)
@@ -177,10 +177,10 @@ class Validations:
 
     def _go_on(self, answers: Answers | None) -> None:
         """The next step; tests that wait for none of those to come are judged."""
-        now, scene = self._now, self._desk.scene
+        now, state = self._now, self._context.state
         assert now is not None, "only one that runs goes on"
-        assert scene.validating is not None, "it is seen while it runs"
-        now.facts.in_use = gathering.in_use(scene)
+        assert state.validating is not None, "it is seen while it runs"
+        now.facts.in_use = gathering.in_use(state)
         while True:
             try:
                 step = next(now.course) if answers is None else now.course.send(answers)
@@ -191,8 +191,8 @@ class Validations:
             if now.step is not None and step.stage > now.step.stage:
                 self._judge(now, step.stage)
             now.step, now.answers, answers = step, {}, {}
-            scene.validating = {
-                **scene.validating,
+            state.validating = {
+                **state.validating,
                 "doing": step.doing,
                 "tests": list(now.judged.values()),
             }
@@ -201,20 +201,22 @@ class Validations:
                 return
 
     def _ask(self, now: Running, step: Step) -> None:
-        desk, scene = self._desk, self._desk.scene
-        now.until = scene.now + step.patience_s
+        context, state = self._context, self._context.state
+        now.until = state.now + step.timeout_s
         for node, task in sorted(step.tasks.items()):
-            agent = scene.agents.at(node)
+            agent = state.agents.at(node)
             if agent is None or (isinstance(task, TryDisks) and not task.trials):
                 continue
             self._questions += 1
             now.asked[self._questions] = (node, agent.incarnation)
-            cluster = desk.cluster if agent.welcomed else ClusterId("")
-            desk.send(agent, Measure(cluster, scene.term, agent.incarnation, self._questions, task))
+            cluster = context.cluster if agent.welcomed else ClusterId("")
+            context.send(
+                agent, Measure(cluster, state.term, agent.incarnation, self._questions, task)
+            )
 
     def _judge(self, now: Running, before: Stage | None, is_canceled: bool = False) -> None:
         """All selected tests of the stages `before` this one that have no result yet."""
-        at = self._desk.scene.wall
+        at = self._context.state.wall
         for test in TESTS:
             if test.name not in now.wanted or test.name in now.judged:
                 continue
@@ -227,12 +229,14 @@ class Validations:
         return results.result(test, finding, now.step_at, at)
 
     def _end(self, now: Running, state: str) -> None:
-        scene = self._desk.scene
-        assert scene.validating is not None, "it is seen until it is written"
+        core_state = self._context.state
+        assert core_state.validating is not None, "it is seen until it is written"
         self._now = None
-        scene.validating = results.ended(scene.validating, state, now.judged, scene.wall)
-        self._desk.pen.put(Keep(scene.validating["validation"]))
+        core_state.validating = results.ended(
+            core_state.validating, state, now.judged, core_state.wall
+        )
+        self._context.writer.put(Keep(core_state.validating["validation"]))
 
     def kept(self) -> None:
         """It is in the store, and another may begin."""
-        self._desk.scene.validating = None
+        self._context.state.validating = None

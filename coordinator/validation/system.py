@@ -62,8 +62,8 @@ def service_settings(facts: Facts) -> Finding:
     """Ports may differ; how a node finds written pages decides how well it migrates."""
     found = finding(facts)
     found.tables = by_node(facts, ("Service", "Setting"), lambda node: node.rows(Topic.SERVICES))
-    for sentence in differing(facts, _tracker):
-        found.warn(f"{sentence} Migrations from these nodes cost different times.")
+    for message in differing(facts, _tracker):
+        found.warn(f"{message} Migrations from these nodes cost different times.")
     return found
 
 
@@ -77,8 +77,8 @@ def dumps(facts: Facts) -> Finding:
     for node in facts.measured:
         if ("restart pending", "yes") in node.rows(Topic.DUMPS):
             found.warn(f"Node {node.name} waits for a restart: do that before it joins a cluster.")
-    for sentence in differing(facts, lambda node: node.rows(Topic.DUMPS)):
-        found.warn(sentence)
+    for message in differing(facts, lambda node: node.rows(Topic.DUMPS)):
+        found.warn(message)
     return found
 
 
@@ -104,8 +104,8 @@ def services(facts: Facts) -> Finding:
 def processors(facts: Facts) -> Finding:
     """Of another architecture a node cannot be; of another kind its VMs need compatibility."""
     found = finding(facts)
-    for sentence in differing(facts, _architecture):
-        found.fail(sentence)
+    for message in differing(facts, _architecture):
+        found.fail(message)
     rows = [
         (n.name, n.processor.maker.value, n.processor.name, " ".join(n.processor.features))
         for n in facts.measured
@@ -143,8 +143,8 @@ def updates(facts: Facts) -> Finding:
 def _alike(facts: Facts, topic: Topic, praise: str) -> Finding:
     """Nodes that differ can be a cluster for the time of an upgrade."""
     found = finding(facts)
-    for sentence in differing(facts, lambda node: node.rows(topic)):
-        found.warn(sentence)
+    for message in differing(facts, lambda node: node.rows(topic)):
+        found.warn(message)
     if not found.lines:
         found.ok(praise)
     return found

@@ -49,7 +49,7 @@ class Answer:
 
 def weighed(
     about: str,
-    sentence: str,
+    message: str,
     seconds: float,
     causes: Iterable[Cause],
     unrecorded: tuple[str, ...] = (),
@@ -66,7 +66,7 @@ def weighed(
     whole_s = sum(cause.seconds or 0.0 for cause in found)
     shared = [replace(cause, share=(cause.seconds or 0.0) / whole_s) for cause in found]
     ranked = sorted(shared, key=lambda cause: -(cause.seconds or 0.0))
-    return Answer(about, sentence, tuple(ranked), seconds, unrecorded)
+    return Answer(about, message, tuple(ranked), seconds, unrecorded)
 
 
 def sentence(text: str) -> str:

@@ -23,7 +23,7 @@ class Api:
 
     def __init__(self, urls: Iterable[str], patience_s: float = PATIENCE_S) -> None:
         self._urls = deque(urls)
-        self._patience_s = patience_s
+        self._timeout_s = patience_s
 
     async def get(self, path: str, **query: Any) -> Any:
         known = {key: str(value) for key, value in query.items() if value is not None}
@@ -34,7 +34,7 @@ class Api:
 
     async def _ask(self, method: str, path: str, **content: Any) -> Any:
         loop = asyncio.get_running_loop()
-        give_up_at = loop.time() + self._patience_s
+        give_up_at = loop.time() + self._timeout_s
         while True:
             status, data = await self._once(method, f"{self._urls[0]}/api/v1{path}", content)
             if 0 < status < 400:

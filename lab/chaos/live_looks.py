@@ -55,7 +55,7 @@ async def complaints(cluster: Cluster) -> list[str]:
     """What is not yet as it should be once all has healed."""
     try:
         async with asyncio.timeout(ASK_S):
-            return [sentence async for sentence in _complaints(cluster)]
+            return [message async for message in _complaints(cluster)]
     except (ShellError, TimeoutError) as exc:
         return [f"the coordinator does not answer: {exc}"]
 

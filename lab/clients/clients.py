@@ -32,7 +32,7 @@ class Asker(Protocol):
     """One that asks a guest. `patience_s`: so long it waits for an answer."""
 
     sock: socket.socket
-    patience_s: float
+    timeout_s: float
     asked_at: float
     gap_s: float
     trouble: str
@@ -59,7 +59,7 @@ class Client:
     sock: socket.socket
     words: Words = LINES
     known: Heard = field(default_factory=Heard)
-    patience_s: float = SILENCE_MAX_S
+    timeout_s: float = SILENCE_MAX_S
     asked_at: float = 0.0
     gap_s: float = 0.0
     said: bytes = b""
@@ -107,7 +107,7 @@ class Client:
 
     def wait(self, now: float) -> None:
         self.gap_s = max(self.gap_s, now - self.asked_at)
-        self.trouble = f"it had no answer for {self.patience_s:g} s"
+        self.trouble = f"it had no answer for {self.timeout_s:g} s"
 
 
 @dataclass(frozen=True, slots=True)
@@ -175,7 +175,7 @@ def keep_asking(
                 if now < begun + seconds and not enough.is_set() and not client.trouble:
                     client.ask(now)
                     waiting[client] = None
-            while waiting and now > (client := next(iter(waiting))).asked_at + client.patience_s:
+            while waiting and now > (client := next(iter(waiting))).asked_at + client.timeout_s:
                 client.wait(now)
                 del waiting[client]
                 heapq.heappush(due, (now, next(numbers), client))

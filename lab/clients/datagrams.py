@@ -14,7 +14,7 @@ class DatagramClient:
     """How many datagrams it sent, how many came back, and how long none did."""
 
     sock: socket.socket
-    patience_s: float = ASK_AGAIN_S
+    timeout_s: float = ASK_AGAIN_S
     asked: int = 0
     answers: int = 0
     asked_at: float = 0.0

@@ -31,15 +31,15 @@ def batch(as_json: Json = False) -> None:
 
     codes = [DONE]
     with contextlib.ExitStack() as process:
-        desk = KeepingDesk(process)
+        runner = KeepingDesk(process)
         for words in _lines():
             if words[0] == "up":
                 process.enter_context(nursery())  # for all that come; it gets ready meanwhile
             if as_json:
-                code, answer = _answered(program, words, desk)
+                code, answer = _answered(program, words, runner)
                 print_data({"exit": code, "answer": answer})
             else:
-                code = invoke(program, words, desk, KNOWN)
+                code = invoke(program, words, runner, KNOWN)
             codes.append(code)
     raise typer.Exit(next((code for code in codes if code != DONE), DONE))
 
@@ -60,11 +60,11 @@ def _lines() -> Iterator[list[str]]:
             yield words
 
 
-def _answered(program: Program, words: Sequence[str], desk: KeepingDesk) -> tuple[int, Any]:
+def _answered(program: Program, words: Sequence[str], runner: KeepingDesk) -> tuple[int, Any]:
     """Exit code and data of a command; a list if it prints several."""
     out = io.StringIO()
     with contextlib.redirect_stdout(out):
-        code = invoke(program, [*words, "--json"], desk, KNOWN)
+        code = invoke(program, [*words, "--json"], runner, KNOWN)
     answers = [json.loads(line) for line in out.getvalue().splitlines()]
     return code, answers[0] if len(answers) == 1 else answers
 

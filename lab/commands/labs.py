@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import rich.console
 import typer
 
-from cli.io.runner import LiveDesk, run
+from cli.io.runner import LiveRunner, run
 from cli.session import Json, examples
 from hvlab._root import child_environment
 from lab.errors import LabError
@@ -66,7 +66,7 @@ def find_api(name: str | None) -> str:
     return str(run(any_api(record)))
 
 
-class KeepingDesk(LiveDesk):
+class KeepingDesk(LiveRunner):
     """The desk of a process with which the labs end that it starts."""
 
     def __init__(self, process: contextlib.ExitStack) -> None:
@@ -152,8 +152,8 @@ def up(
 
         begin()
     note, made_by = noting(as_json), fabric or ("netns" if rootless else "loopback")
-    if isinstance(desk := ctx.find_root().obj, KeepingDesk):
-        desk.keep(wanted.name)
+    if isinstance(runner := ctx.find_root().obj, KeepingDesk):
+        runner.keep(wanted.name)
     # It gets ready while the rest is imported; a namespace is entered by who is started alone.
     with nursery() if made_by == "loopback" else contextlib.nullcontext():
         from lab.deploy.form_cluster import bring_up

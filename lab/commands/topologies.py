@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from cli.io.runner import LiveDesk, run
+from cli.io.runner import LiveRunner, run
 from cli.session import ApiUrl, Call, Json, examples
 from lab.commands.labs import find_api, noting, print_data
 from protocol.processors import PROCESSORS
@@ -112,7 +112,7 @@ def form(topology: Wanted, api: ApiUrl = None, as_json: Json = False) -> None:
     from lab.containers.forming import form_at
     from lab.topology.topology import find_topology
 
-    url = LiveDesk(find_api).api_for(Call(api=api))
+    url = LiveRunner(find_api).api_for(Call(api=api))
     formed = run(form_at(url, find_topology(topology), noting(as_json)))
     if as_json:
         print_data({"api": url, "formed": formed})

@@ -147,4 +147,4 @@ if __name__ == "__main__":
     for number in ENDING_SIGNALS:
         if signal.getsignal(number) is not signal.SIG_IGN:  # whoever started this clears away
             signal.signal(number, _interrupt)
-    runner.main(lambda _word: app, runner.LiveDesk(), (ShellError, LabError))
+    runner.main(lambda _word: app, runner.LiveRunner(), (ShellError, LabError))

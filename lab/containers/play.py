@@ -34,8 +34,8 @@ async def play(url: str, note: Note) -> None:
     api = Client(url, patience_s=10.0)
     began = time.monotonic()
 
-    def seen(sentence: str) -> None:
-        note(f"{time.monotonic() - began:5.1f} s  {sentence}")
+    def seen(message: str) -> None:
+        note(f"{time.monotonic() - began:5.1f} s  {message}")
 
     if all(row["name"] != VM for row in await api.get("/vms")):  # an earlier run left it
         await hvlab(url, "vm", "create", VM, "--memory", MEMORY, "--workload", WORKLOAD)

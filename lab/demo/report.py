@@ -76,9 +76,9 @@ class Report:
 
     def verdict(self, result: Result) -> None:
         if not self.silent:
-            sentence = rich.markup.escape(result.check.sentence)
+            message = rich.markup.escape(result.check.sentence)
             self.console.print(
-                f"   {SIGNS[result.check.ok]} {sentence}", highlight=False, soft_wrap=True
+                f"   {SIGNS[result.check.ok]} {message}", highlight=False, soft_wrap=True
             )
 
     def end(self, code: int, seconds: float, logs: str) -> None:

@@ -34,7 +34,7 @@ class Scene:
     lab: LabRecord
     api: Client
     report: Report
-    patience_s: float = 25.0
+    timeout_s: float = 25.0
     samples: list[Sample] = field(default_factory=list)
 
     async def vm(self, name: str) -> Data:
@@ -74,10 +74,10 @@ class Scene:
         return await self.until(f"{name} did not get to work", look)
 
     async def until(self, trouble: str, look: Callable[[], Awaitable[Data | None]]) -> Data:
-        give_up_at = time.monotonic() + self.patience_s
+        give_up_at = time.monotonic() + self.timeout_s
         while (found := await look()) is None:
             if time.monotonic() >= give_up_at:
-                raise LabError(f"{trouble} within {self.patience_s:g} s")
+                raise LabError(f"{trouble} within {self.timeout_s:g} s")
             await asyncio.sleep(LOOK_EVERY_S)
         return found
 

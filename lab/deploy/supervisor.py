@@ -82,11 +82,11 @@ async def _clear_stale(home: Home, name: str) -> None:
         await kill(record.processes)
 
 
-async def stop_lab(record: LabRecord, *, patience_s: float = END_PATIENCE_S) -> None:
+async def stop_lab(record: LabRecord, *, timeout_s: float = END_PATIENCE_S) -> None:
     """End every process of the lab, then remove its folder; a stale lab is only cleared away."""
     record = read_record(record.state_dir) or record
     if record.boot_id == boot_id() and record.fabric != COMPOSE:  # whom their engine ends
-        await end(record.processes, patience_s)
+        await end(record.processes, timeout_s)
     home = Home.of(record)
     FABRICS[record.fabric]().give_back(home, record.name)
     home.forget(record.name)

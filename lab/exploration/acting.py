@@ -227,7 +227,7 @@ def _act(world: World, machine: Machine, action: Any) -> None:
     match action:
         case agent_actions.Persist(record):
             machine.disk = record
-        case agent_actions.Tell(message):
+        case agent_actions.SendToCoordinator(message):
             if (wire := machine.wire) is not None:
                 said = lead_events.Said(wire.number, message)
                 put(Item(wire.leader, "", "fed", said, on=wire.number, origin=machine.node))
@@ -279,7 +279,7 @@ def _move(world: World, machine: Machine, action: Any) -> None:
         case agent_actions.SendLastPages(attempt, number, _):
             last = replace(record, round=number)
             put(own("fed", agent_events.LastPagesSent(attempt, last, DIGEST, 0.0)))
-        case agent_actions.SayToPeer(attempt, message):
+        case agent_actions.SendToPeer(attempt, message):
             _say_to_peer(world, machine, attempt, message)
         case agent_actions.DigestMemory(attempt):
             put(own("fed", agent_events.MemoryDigested(attempt, DIGEST, 0.0)))
@@ -336,7 +336,7 @@ def _order(world: World, seat: Seat, link: LinkId, message: Any) -> None:
     for machine in world.machines.values():
         wire = machine.wire
         if wire is not None and wire.number == link and wire.leader == seat.name:
-            told = agent_events.Told(message)
+            told = agent_events.MessageReceived(message)
             item = Item(machine.node, wire.life, "told", told, on=link, origin=seat.name)
             world.queue.append(item)
 

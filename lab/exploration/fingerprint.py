@@ -18,7 +18,7 @@ import msgpack  # type: ignore[import-untyped]
 from agent.config import Limits
 from agent.membership.heartbeat import Heartbeats
 from coordinator.groups.health import Watched
-from coordinator.store.cache import Book
+from coordinator.store.cache import StoreCache
 from lab.exploration.world import BEGINS_S, TIMING, World
 from lab.simulation.store import MemoryStore
 from protocol.names import Endpoint, Member, Timing, View, VmSpec, VoteConfig
@@ -150,7 +150,7 @@ class _Walk:
                 rows.append((key, self._plain(value)))
         return frozenset(rows)
 
-    def _book(self, book: Book, _: str) -> Hashable:
+    def _book(self, book: StoreCache, _: str) -> Hashable:
         """Rows in memory that are the store's newest are said already."""
         kept = self._store._kept
         if all(kept.get(key, (None, 0))[1] == rev for key, rev in book.revisions.items()):
@@ -176,6 +176,6 @@ _TURNS: dict[type, _Turn] = {
     **dict.fromkeys((set, frozenset), _Walk._set),
     Heartbeats: _Walk._heartbeats,
     MemoryStore: _Walk._store_rows,
-    Book: _Walk._book,
+    StoreCache: _Walk._book,
     Watched: _Walk._watched,
 }

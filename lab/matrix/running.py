@@ -25,8 +25,8 @@ def play_matrix(
         shown = as_rich(table)
         shown.box, shown.padding, shown.pad_edge = None, (0, 0, 0, 1), False
         console.print(shown)
-    for sentence in report.off(played):
-        console.print(sentence, markup=False, highlight=False, soft_wrap=True)
+    for message in report.off(played):
+        console.print(message, markup=False, highlight=False, soft_wrap=True)
     console.print(report.summary(played, time.monotonic() - began), highlight=False)
     return played
 

@@ -137,7 +137,7 @@ def _last_words(started: Started) -> str:
     return f": {said}" if said else " and said nothing"
 
 
-async def end(leaders: Iterable[Process], patience_s: float) -> None:
+async def end(leaders: Iterable[Process], timeout_s: float) -> None:
     """End these programs: asked first, then killed, with all that they started and left behind."""
     leaders = list(leaders)
     for leader in leaders:
@@ -145,7 +145,7 @@ async def end(leaders: Iterable[Process], patience_s: float) -> None:
     for process in (*leaders, *family(*leaders)):
         send(process, signal.SIGCONT)  # a frozen process would not hear that it shall end
     with contextlib.suppress(TimeoutError):
-        async with asyncio.timeout(patience_s):
+        async with asyncio.timeout(timeout_s):
             await _until_gone(leaders)
     await kill(leaders)
 

@@ -9,7 +9,7 @@ from agent.guests.disk_queue import Deed
 from agent.storage.vdisk.io.access_log import Access as Logged
 from agent.storage.vdisk.io.ring import Ring
 from lab.checker.record import Access, Line
-from lab.recording.worker_probe import Witness
+from lab.recording.worker_probe import WorkerProbe
 
 RING = "/memfd:ring-"
 
@@ -17,7 +17,7 @@ RING = "/memfd:ring-"
 class Accesses:
     """`look` often enough, and `end` with the worker or the record; `wall_s` as in `Workers`."""
 
-    def __init__(self, worker: Witness, write: Callable[[Line], None], wall_s: float) -> None:
+    def __init__(self, worker: WorkerProbe, write: Callable[[Line], None], wall_s: float) -> None:
         self._worker, self._write, self._wall_s = worker, write, wall_s
         self._ring = _ring_of(worker.process.pid)
         self._seen = 0

@@ -23,7 +23,7 @@ _MEMORY, _DELETED = "/memfd:vm-", " (deleted)"
 
 
 @dataclass
-class Witness:
+class WorkerProbe:
     """One worker of one VM, whatever happens to it; `close` it."""
 
     node: str
@@ -77,14 +77,14 @@ class Witness:
         return runs(self.process) and self.control.reply.state is WorkerState.RUNNING
 
 
-def workers(lab: LabRecord, vm: str) -> list[Witness]:
+def workers(lab: LabRecord, vm: str) -> list[WorkerProbe]:
     """Every process of the lab that is a worker of this VM, on whatever node."""
     return list(_found(lab, vm))
 
 
-def all_workers(lab: LabRecord) -> dict[str, list[Witness]]:
+def all_workers(lab: LabRecord) -> dict[str, list[WorkerProbe]]:
     """The workers of every VM, found in one look at the machine."""
-    found: dict[str, list[Witness]] = {}
+    found: dict[str, list[WorkerProbe]] = {}
     for witness in _found(lab):
         found.setdefault(witness.vm, []).append(witness)
     return found
@@ -120,7 +120,7 @@ def open_files(process: Process) -> int:
     return len(list(Path(f"/proc/{process.pid}/fd").iterdir()))
 
 
-def _found(lab: LabRecord, vm: str | None = None) -> Iterator[Witness]:
+def _found(lab: LabRecord, vm: str | None = None) -> Iterator[WorkerProbe]:
     machine = everybody()
     parents = {entry.process: entry.parent for entry in machine}
     for node in lab.nodes:
@@ -135,7 +135,7 @@ def _found(lab: LabRecord, vm: str | None = None) -> Iterator[Witness]:
                     yield witness
 
 
-def _witness(node: str, process: Process, wanted: str | None) -> Witness | None:
+def _witness(node: str, process: Process, wanted: str | None) -> WorkerProbe | None:
     """None if it is no worker, or not of that VM. The warm parent has no memory open."""
     control, vm = None, None
     for entry in Path(f"/proc/{process.pid}/fd").iterdir():
@@ -150,4 +150,4 @@ def _witness(node: str, process: Process, wanted: str | None) -> Witness | None:
     if vm is None or wanted not in (None, vm) or control is None or stat(process.pid) is None:
         return None
     block = ControlBlock(os.open(control, os.O_RDWR | os.O_CLOEXEC))
-    return Witness(node, vm, process, block)
+    return WorkerProbe(node, vm, process, block)

@@ -14,7 +14,7 @@ from lab.checker.record import Guest, Line
 from lab.home import LabRecord
 from lab.process.procfs import Process, runs
 from lab.recording.accesses import Accesses
-from lab.recording.worker_probe import Witness, all_workers
+from lab.recording.worker_probe import WorkerProbe, all_workers
 from protocol.names import Hold
 
 TELL_EVERY_S = 0.25
@@ -27,7 +27,7 @@ LEASE = "/memfd:lease (deleted)"
 class Copy:
     """One worker, and what was seen of it last; times are CLOCK_BOOTTIME."""
 
-    worker: Witness
+    worker: WorkerProbe
     accesses: Accesses
     alive_s: float
     changed_s: float = 0.0

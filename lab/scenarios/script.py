@@ -24,8 +24,8 @@ WHEN = re.compile(r"""((?:[^":]|"[^"]*")+): *(.+)""")
 class Mistake(ValueError):
     """What is off in a script, and in which of its lines, counted from 1."""
 
-    def __init__(self, line: int, sentence: str) -> None:
-        super().__init__(sentence)
+    def __init__(self, line: int, message: str) -> None:
+        super().__init__(message)
         self.line = line
 
 

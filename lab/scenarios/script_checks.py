@@ -79,15 +79,15 @@ def mistake(script: Script) -> Mistake | None:
 
 
 def _mistakes(script: Script) -> Iterator[Mistake]:
-    for key, sentence in _of_lab(script):
-        yield Mistake(script.said_at.get(key, 1), sentence)
+    for key, message in _of_lab(script):
+        yield Mistake(script.said_at.get(key, 1), message)
     scene = _Scene(script, has_witness=script.made_of.get("mode") in WITNESS_OF)
     for line in script.lines:
         found = (*_of_moment(line, scene), *_of_command(line.words, scene))
-        yield from (Mistake(line.number, sentence) for sentence in found)
+        yield from (Mistake(line.number, message) for message in found)
     for expectation in script.expected:
-        if sentence := impossible(expectation.condition, script):
-            yield Mistake(expectation.line, f"'expect {expectation.words}': {sentence}")
+        if message := impossible(expectation.condition, script):
+            yield Mistake(expectation.line, f"'expect {expectation.words}': {message}")
 
 
 def _of_lab(script: Script) -> Iterator[tuple[str, str]]:

@@ -59,7 +59,7 @@ class SimAgent:
         self._wakes_at = float("inf")
         self._perform: dict[type[Any], Callable[[Any], None]] = {
             actions.Persist: self._persist,
-            actions.Tell: self._tell,
+            actions.SendToCoordinator: self._tell,
             actions.CloseLink: self._close_link,
             actions.SendBeat: self._send_beat,
             actions.SetLease: self._set_lease,
@@ -77,7 +77,7 @@ class SimAgent:
             actions.SendRound: self._send_round,
             **resuming(self),
             actions.SendLastPages: self._send_last,
-            actions.SayToPeer: self._say_to_peer,
+            actions.SendToPeer: self._say_to_peer,
             actions.Reserve: self._reserve,
             actions.DigestMemory: self._digest,
             actions.OpenStorage: self._open_storage,
@@ -85,7 +85,7 @@ class SimAgent:
             actions.CloseAttempt: self._close_attempt,
             actions.Announce: self._announce,
             actions.Rejoin: self._rejoin,
-            actions.Note: self._note,
+            actions.Log: self._note,
             **self.pulls.perform(),
             **saved.perform(self),
         }
@@ -198,7 +198,7 @@ class SimAgent:
             self.not_linked()
 
     def heard(self, message: Any) -> None:
-        self.feed(events.Told(message))
+        self.feed(events.MessageReceived(message))
 
     def control_end(self) -> End:
         """An end for a link that is being made; what comes in is this process's to do."""
@@ -219,7 +219,7 @@ class SimAgent:
         if holder:
             self.unlinked(holder[0], reason)
 
-    def _tell(self, action: actions.Tell) -> None:
+    def _tell(self, action: actions.SendToCoordinator) -> None:
         message = action.message
         self.cluster.agent_says(self, message)
         if self._link is not None and self.alive:
@@ -302,7 +302,7 @@ class SimAgent:
         self.machine.kill()
         self.cluster.world.after(0.2, self.machine.start)
 
-    def _note(self, action: actions.Note) -> None:
+    def _note(self, action: actions.Log) -> None:
         self.cluster.detail(f"{self.incarnation}: {action.text}")
 
     # ---- VMs
@@ -338,7 +338,7 @@ class SimAgent:
         if isinstance(streams, SourceStreams):
             streams.send_last(action.round, action.verify, action.rate_bytes_per_s)
 
-    def _say_to_peer(self, action: actions.SayToPeer) -> None:
+    def _say_to_peer(self, action: actions.SendToPeer) -> None:
         streams = self.streams.get(action.attempt)
         if streams is not None:
             streams.say(action.message)

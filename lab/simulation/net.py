@@ -26,7 +26,7 @@ class Weather:
 
     delay_s: tuple[float, float] = (0.0003, 0.003)
     late_s: float = 3.0
-    patience_s: float = 10.0
+    timeout_s: float = 10.0
     """After which a sender takes a link on which nothing is acknowledged for broken; the other end,
     which only listens, needs as long again to find out.
     """
@@ -200,7 +200,7 @@ class Link:
         if self._net.blocks(way.network):
             way.stalled, way.since = True, self._net.world.now
             self._net.stall(self)
-            self._net.world.after(self._net.weather.patience_s, self._lose_patience, way, way.since)
+            self._net.world.after(self._net.weather.timeout_s, self._lose_patience, way, way.since)
             return
         message = way.queue.popleft()
         if not way.to.is_open:
@@ -240,7 +240,7 @@ class Link:
         sender = self.ends[0] if way is self._ways[0] else self.ends[1]
         self._break(sender, "nothing was acknowledged for too long")
         self._net.world.after(
-            self._net.weather.patience_s, self._break, way.to, "nothing was heard for too long"
+            self._net.weather.timeout_s, self._break, way.to, "nothing was heard for too long"
         )
 
     def _break(self, end: End, reason: str) -> None:

@@ -32,8 +32,8 @@ class MarkedYaml:
             place = place[:-1]
         return self.lines.get(place, 1)
 
-    def error(self, place: Place, sentence: str) -> TopologyError:
-        return TopologyError(f"{self.source}, line {self.line(place)}: {sentence}")
+    def error(self, place: Place, message: str) -> TopologyError:
+        return TopologyError(f"{self.source}, line {self.line(place)}: {message}")
 
 
 def read_yaml(text: str, source: str) -> MarkedYaml:

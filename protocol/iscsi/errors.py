@@ -31,8 +31,8 @@ class PduTooBig(IscsiError):
 class DigestMismatch(IscsiError):
     """CRC32C of a header or of data is another than its bytes have: the line corrupts."""
 
-    def __init__(self, sentence: str, header: bytes | None = None) -> None:
-        super().__init__(sentence)
+    def __init__(self, message: str, header: bytes | None = None) -> None:
+        super().__init__(message)
         self.header = header
         """The good header of a PDU whose data are bad, as a Reject wants it back."""
 

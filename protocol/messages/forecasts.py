@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from protocol.migration_options import AS_USUAL, Travel
+from protocol.migration_options import AS_USUAL, MigrationOptions
 from protocol.names import ClusterId, Epoch, Incarnation, Term, VmName
 
 
@@ -73,7 +73,7 @@ class SampleWrites:
     policies: tuple[str, ...]
     way: WayAhead
     longest_s: float
-    travel: Travel = AS_USUAL
+    travel: MigrationOptions = AS_USUAL
     known: tuple[Window, ...] = ()
 
 

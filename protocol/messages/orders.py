@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from protocol.migration_options import AS_USUAL, Travel
+from protocol.migration_options import AS_USUAL, MigrationOptions
 from protocol.names import (
     AttemptId,
     ClusterId,
@@ -209,7 +209,7 @@ class Migrate:
     token: str
     verify: Verify
     policy: str
-    travel: Travel = AS_USUAL
+    travel: MigrationOptions = AS_USUAL
     rates: tuple[tuple[NetworkName, int], ...] = ()
     at_once: int = 1
     target_certificate: bytes = b""

@@ -64,8 +64,8 @@ def _length(opcode: int) -> int:
     return {0: 6, 1: 10, 2: 10, 4: 16, 5: 12}.get(opcode >> 5, 6)
 
 
-def bad_field(byte: int, sentence: str) -> IllegalRequest:
-    return IllegalRequest(replace(INVALID_FIELD_IN_CDB, field=byte), sentence)
+def bad_field(byte: int, message: str) -> IllegalRequest:
+    return IllegalRequest(replace(INVALID_FIELD_IN_CDB, field=byte), message)
 
 
 def read_command(cdb: bytes) -> Command:

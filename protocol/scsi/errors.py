@@ -13,8 +13,8 @@ class IllegalRequest(ClusterError):
 
     definite = True
 
-    def __init__(self, sense: "Sense", sentence: str) -> None:
-        super().__init__(sentence)
+    def __init__(self, sense: "Sense", message: str) -> None:
+        super().__init__(message)
         self.sense = sense
 
 

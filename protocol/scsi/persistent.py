@@ -108,8 +108,8 @@ def _short(length: int) -> IllegalRequest:
     )
 
 
-def _bad_port(sentence: str) -> IllegalRequest:
-    return IllegalRequest(INVALID_FIELD_IN_PARAMETERS, sentence)
+def _bad_port(message: str) -> IllegalRequest:
+    return IllegalRequest(INVALID_FIELD_IN_PARAMETERS, message)
 
 
 def _read_ports(data: bytes) -> tuple[str, ...]:
@@ -126,7 +126,7 @@ def _read_ports(data: bytes) -> tuple[str, ...]:
         try:
             port, length = read_transport_id(rest)
         except BadResponse as error:
-            raise _bad_port(error.sentence) from None
+            raise _bad_port(error.message) from None
         ports.append(port)
         rest = rest[length:]
     return tuple(ports)

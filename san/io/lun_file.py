@@ -204,8 +204,8 @@ class LunFile:
     def _failed(self, failure: Failure, error: OSError, offset: int) -> MediumFailed:
         if error.errno in FULL_ERRORS:
             failure = Failure.FULL
-        sentence = f"{self.path} at byte {offset}: {error.strerror}."
-        return MediumFailed(failure, sentence, offset // self.block_bytes)
+        message = f"{self.path} at byte {offset}: {error.strerror}."
+        return MediumFailed(failure, message, offset // self.block_bytes)
 
     # ---- the record
 

@@ -151,7 +151,7 @@ class Target:
         try:
             event = DeedDone(action.work, medium.carry_out(action.deed, action.nexus))
         except MediumFailed as error:
-            self._log.warning("medium-failed", lun=action.lun, reason=error.sentence)
+            self._log.warning("medium-failed", lun=action.lun, reason=error.message)
             event = DeedFailed(action.work, error.failure, error.block)
         self._done.append(event)
         if not self._woken:

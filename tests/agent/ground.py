@@ -3,7 +3,7 @@
 from agent.actions import NodeRecord
 from agent.config import AgentConfig, Limits
 from agent.core import AgentCore
-from agent.migration.context import Here
+from agent.migration.context import NodeContext
 from protocol.names import (
     ClusterId,
     Endpoint,
@@ -52,8 +52,10 @@ def view(number: int, *members: Member, of: str = "abc", index: int = 1) -> View
     return View(ViewNumber(number), members, votes(of, index))
 
 
-def here(*, linked: bool = True, holds: Hold = Hold.NONE, limits: Limits | None = None) -> Here:
-    return Here(CLUSTER, TERM, life("a"), linked, holds, SPEC.pages, limits or Limits())
+def here(
+    *, linked: bool = True, holds: Hold = Hold.NONE, limits: Limits | None = None
+) -> NodeContext:
+    return NodeContext(CLUSTER, TERM, life("a"), linked, holds, SPEC.pages, limits or Limits())
 
 
 def config(name: str) -> AgentConfig:

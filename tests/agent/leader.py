@@ -1,8 +1,8 @@
 """A coordinator's part, played by hand: what it tells an agent, and what the agent says."""
 
-from agent.actions import SendBeat, Tell
+from agent.actions import SendBeat, SendToCoordinator
 from agent.core import AgentCore
-from agent.events import BeatReceived, LinkUp, Told, VmCreated
+from agent.events import BeatReceived, LinkUp, MessageReceived, VmCreated
 from protocol.messages import (
     Heartbeat,
     HeartbeatAnswer,
@@ -27,11 +27,11 @@ def welcome(core: AgentCore, now: float = 0.0, term: Term = TERM) -> list[object
 
 
 def told(core: AgentCore, message: ToAgent, now: float = 0.0) -> list[object]:
-    return [*core.handle(Told(message), now)]
+    return [*core.handle(MessageReceived(message), now)]
 
 
 def said(actions: list[object]) -> list[object]:
-    return [action.message for action in actions if isinstance(action, Tell)]
+    return [action.message for action in actions if isinstance(action, SendToCoordinator)]
 
 
 def living(name: str = "a", now_in: View = ABC) -> AgentCore:

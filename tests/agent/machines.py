@@ -5,10 +5,10 @@ from typing import Any
 
 from agent.actions import Action
 from agent.events import PeerSaid
-from agent.migration.context import Here, IllegalEvent, Move
+from agent.migration.context import IllegalEvent, Move, NodeContext
 from protocol.messages import Decided
 
-Step = Callable[[Any, Any, Here], tuple[Any, tuple[Action, ...]]]
+Step = Callable[[Any, Any, NodeContext], tuple[Any, tuple[Action, ...]]]
 
 
 def label(event: object) -> str:
@@ -21,7 +21,7 @@ def label(event: object) -> str:
 
 
 def meet_all(
-    states: Iterable[object], events: Iterable[object], heres: Iterable[Here], step: Step
+    states: Iterable[object], events: Iterable[object], heres: Iterable[NodeContext], step: Step
 ) -> tuple[set[tuple[str, str, str]], set[tuple[str, str]]]:
     """All moves from one state to another, and all refusals."""
     moves, refused = set(), set()

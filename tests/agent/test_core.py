@@ -8,8 +8,8 @@ from agent.actions import (
     CloseLink,
     CreateVm,
     DestroyVm,
+    Log,
     NodeRecord,
-    Note,
     ObserveGuests,
     Persist,
     SetHolds,
@@ -115,7 +115,7 @@ def test_a_leader_of_an_older_term_is_hung_up_on() -> None:
 
     note, close = welcome(core, term=TERM)
 
-    assert isinstance(note, Note)
+    assert isinstance(note, Log)
     assert close == CloseLink("The coordinator speaks for term 7; term 8 was seen.")
 
 
@@ -125,7 +125,7 @@ def test_an_older_leaders_word_on_a_newer_leaders_link_ends_the_link() -> None:
     _, close = told(core, Ping(CLUSTER, Term(6), 1))
     assert isinstance(close, CloseLink)
     (note,) = told(core, start(core))
-    assert isinstance(note, Note), "nothing more is heard on that link"
+    assert isinstance(note, Log), "nothing more is heard on that link"
 
 
 def test_another_clusters_leader_is_hung_up_on() -> None:
@@ -152,7 +152,7 @@ def test_what_comes_before_a_welcome_on_this_link_carries_no_authority() -> None
 
     (note,) = told(core, start(core), 1.0)
 
-    assert isinstance(note, Note)
+    assert isinstance(note, Log)
     assert core.vms.vms == {}
 
 
@@ -161,7 +161,7 @@ def test_what_was_meant_for_another_life_is_not_obeyed() -> None:
 
     (note,) = told(core, replace(start(core), incarnation=life("a", 2)))
 
-    assert isinstance(note, Note)
+    assert isinstance(note, Log)
     assert core.vms.vms == {}
 
 
@@ -244,7 +244,7 @@ def test_a_vm_in_mid_migration_is_not_made_to_fail() -> None:
     told(core, migrate(core))
 
     (note,) = told(core, FailVm(CLUSTER, TERM, life("a"), VM, E1))
-    assert isinstance(note, Note)
+    assert isinstance(note, Log)
     assert "a migration decides" in note.text
 
 
@@ -252,7 +252,7 @@ def test_a_guest_whose_disk_is_lost_is_ended_and_told_as_failed() -> None:
     core = running(living())
 
     note, destroy = core.handle(DiskGone(VM, "The registration was preempted."), 0.0)
-    assert isinstance(note, Note)
+    assert isinstance(note, Log)
     assert destroy == DestroyVm(VM)
     (stopped,) = said([*core.handle(VmDestroyed(VM), 0.0)])
     assert isinstance(stopped, VmStopped)
@@ -331,7 +331,7 @@ def test_a_member_measures_for_its_leader_alone(wrong: Measure) -> None:
 def test_what_another_life_was_asked_is_not_measured() -> None:
     (note,) = told(living("a"), order(number=2))
 
-    assert isinstance(note, Note)
+    assert isinstance(note, Log)
 
 
 def test_a_disk_of_the_cluster_is_kept_out_of_every_trial() -> None:

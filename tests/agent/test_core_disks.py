@@ -4,7 +4,7 @@ to this life.
 
 from dataclasses import replace
 
-from agent.actions import Tell
+from agent.actions import SendToCoordinator
 from agent.core import REPORT_EVERY_PINGS, AgentCore
 from agent.storage import events
 from protocol import messages
@@ -42,7 +42,7 @@ def registers(actions: list[object]) -> bool:
 
 
 def reports(actions: list[object]) -> list[messages.DiskReport]:
-    tells = [action.message for action in actions if isinstance(action, Tell)]
+    tells = [action.message for action in actions if isinstance(action, SendToCoordinator)]
     return [message for message in tells if isinstance(message, messages.DiskReport)]
 
 

@@ -1,4 +1,4 @@
-from agent.actions import NodeRecord, Persist, Rejoin, SendBeat, SetLease, Tell
+from agent.actions import NodeRecord, Persist, Rejoin, SendBeat, SendToCoordinator, SetLease
 from agent.core import AgentCore
 from agent.events import BeatReceived, LinkDown, LinkUp, Tick
 from protocol.messages import Ping, Pong, ViewAcked, Welcome
@@ -27,7 +27,7 @@ def test_a_view_is_on_disk_before_it_is_acknowledged() -> None:
     actions = propose(core, ABC)
 
     kinds = [type(action) for action in actions]
-    assert kinds.index(Persist) < kinds.index(Tell)
+    assert kinds.index(Persist) < kinds.index(SendToCoordinator)
     assert core.record.view == 1
     assert core.record.votes == votes("abc")
 

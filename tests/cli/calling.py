@@ -11,7 +11,7 @@ import uvloop
 
 from cli.app import build
 from cli.errors import ShellError
-from cli.io.runner import LiveDesk, invoke
+from cli.io.runner import LiveRunner, invoke
 
 # The first loop of a process opens a pipe for all of them, which is no leak of any test.
 uvloop.new_event_loop().close()
@@ -40,7 +40,7 @@ def call(url: str, *words: str, patience_s: float = 0.0, types: str | None = Non
     def find_api(name: str | None) -> str:
         return url
 
-    desk = LiveDesk(
+    desk = LiveRunner(
         find_api,
         out=rich.console.Console(file=out, width=160),
         aloud=rich.console.Console(file=err, width=160),

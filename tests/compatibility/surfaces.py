@@ -45,7 +45,7 @@ from lab.simulation.faults.catalog import FAULTS
 from lab.simulation.faults.storage import STORAGE_FAULTS
 from lab.topology.topology import builtins, topology_schema
 from protocol.messages import RoundRecord
-from protocol.migration_options import Travel
+from protocol.migration_options import MigrationOptions
 
 CLI_ERRORS = (
     ShellError,
@@ -282,7 +282,7 @@ def policies():
         yield from _members(vars(agent.policies)[name], name)
     # A policy reads these two through the fields of `Seen`.
     yield from (f"Seen.last.{field.name}" for field in dataclasses.fields(RoundRecord))
-    yield from (f"Seen.travel.{field.name}" for field in dataclasses.fields(Travel))
+    yield from (f"Seen.travel.{field.name}" for field in dataclasses.fields(MigrationOptions))
     yield f"default policy {agent.policies.DEFAULT_POLICY}"
     for name, kind in agent.policies.BUILT_IN.known.items():
         yield f"policy {name}"

@@ -19,7 +19,7 @@ from agent.witness.io.folder_db_copy import CopyFolder
 from agent.witness.lun_layout import RECORDS_BYTES, copy_at, newest_of, read_heading
 from agent.witness.record import packed, unpacked
 from coordinator.store import database
-from coordinator.store.cache import Book
+from coordinator.store.cache import StoreCache
 from coordinator.store.io.sqlite_check import check_store
 from lab.checker.record import as_text, read_record
 from lab.home import read_record as read_lab
@@ -79,9 +79,9 @@ def test_every_field_of_every_stored_row_is_read(name, files):
     rows = stored_rows(files / name)
     assert {key.partition("/")[0] for key in rows} >= COMMON_ROWS | kinds
 
-    book = Book()
+    book = StoreCache()
     for key, value in rows.items():
-        book.learn(key, 1, value)
+        book.apply(key, 1, value)
 
     assert book.vms.keys() == vms
     parsed = {key: value for key, value in rows.items() if not key.startswith(NOT_PARSED)}
@@ -135,7 +135,7 @@ def test_witness_folder_has_its_record_and_database_copy(files):
     snapshot = database.unpacked(copy.content, copy.name.term, copy.name.revision)
     assert snapshot.cluster == record.cluster
     _, rows = msgpack.unpackb(zlib.decompress(copy.content), strict_map_key=False)
-    assert_kept(leaves(dict(rows)), leaves(database.rows_of(snapshot.book)))
+    assert_kept(leaves(dict(rows)), leaves(database.rows_of(snapshot.cache)))
 
 
 def test_witness_disk_has_its_record_and_database_copy(files):

@@ -20,8 +20,8 @@ from coordinator.store.rows import (
     node_key,
     vm_key,
 )
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, Pen, Plan
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import Plan, TxnWriter, WriteSet
 from protocol.messages import Hello, RouteReport, VmReport
 from protocol.names import (
     AttemptId,
@@ -60,7 +60,7 @@ class Stage:
     """All of `names` are connected members of a view that holds, and hear one another."""
 
     def __init__(self, names: str = "abc", memory_bytes: int = NODE_BYTES) -> None:
-        self.scene = Scene(config(), now=100.0, term=Term(3), led_at=90.0)
+        self.state = CoreState(config(), now=100.0, term=Term(3), led_at=90.0)
         self.names = names
         self._revision = 0
         self._links = 0
@@ -73,7 +73,7 @@ class Stage:
     def put(self, key: str, value: Mapping[str, Any] | None) -> None:
         """The store holds this now."""
         self._revision += 1
-        self.scene.book.learn(key, self._revision, value)
+        self.state.cache.apply(key, self._revision, value)
 
     # ---- nodes
 
@@ -97,7 +97,7 @@ class Stage:
             (),
             (),
         )
-        self.scene.agents.greet(LinkId(self._links), hello, self.scene.now)
+        self.state.agents.greet(LinkId(self._links), hello, self.state.now)
         agent = self.agent(name)
         agent.welcomed = agent.ponged = True
         agent.lease_s = 5.0
@@ -105,7 +105,7 @@ class Stage:
         return agent
 
     def agent(self, name: str) -> Agent:
-        agent = self.scene.agents.at(NodeName(name))
+        agent = self.state.agents.at(NodeName(name))
         assert agent is not None
         return agent
 
@@ -121,11 +121,11 @@ class Stage:
 
     def cut(self, name: str) -> None:
         """Its link is gone; the others may hear it still."""
-        self.scene.agents.forget(self.agent(name).link)
+        self.state.agents.forget(self.agent(name).link)
 
     def die(self, name: str) -> None:
         self.cut(name)
-        for agent in self.scene.agents:
+        for agent in self.state.agents:
             self.hears(agent.node, "".join(n for n in self.names if n != name))
 
     # ---- views
@@ -136,8 +136,8 @@ class Stage:
         found = tuple(member(name[0], int(name[1:] or 1)) for name in lives)
         votes = VoteConfig(1, tuple((NodeName(n), 1) for n in self.names))
         view = View(ViewNumber(number), found, votes)
-        self.put(VIEW, ViewRow(view, held or view, self.scene.term).data())
-        for agent in self.scene.agents:
+        self.put(VIEW, ViewRow(view, held or view, self.state.term).data())
+        for agent in self.state.agents:
             agent.acked = view.number if held is None else held.number
         return view
 
@@ -150,7 +150,7 @@ class Stage:
         facts: dict[str, Any] = {"owner_incarnation": at, "epoch": 1, "on": True, "live": True}
         row = VmRow(name, spec(memory_bytes), NodeName(owner), **{**facts, **fields})
         self.put(vm_key(name), row.data())
-        if row.live and row.on and self.scene.agents.at(row.owner) is not None:
+        if row.live and row.on and self.state.agents.at(row.owner) is not None:
             self.report(owner, name, int(row.epoch))
         return row
 
@@ -177,7 +177,7 @@ class Stage:
             **fields,
         )
         self.put(attempt_key(row.id), row.data())
-        known = self.scene.book.vms.get(vm)
+        known = self.state.cache.vms.get(vm)
         if known is not None and not row.closed:
             self.put(vm_key(vm), replace(known, attempt=row.id).data())
         return row
@@ -187,20 +187,20 @@ class Stage:
 
     # ---- what plans make of it
 
-    def draft(self, plan: Plan) -> Draft:
-        draft = plan.draft(self.scene)
-        assert isinstance(draft, Draft), draft
-        return draft
+    def draft(self, plan: Plan) -> WriteSet:
+        write_set = plan.prepare(self.state)
+        assert isinstance(write_set, WriteSet), write_set
+        return write_set
 
     def declined(self, plan: Plan) -> Declined:
-        refusal = plan.draft(self.scene)
+        refusal = plan.prepare(self.state)
         assert isinstance(refusal, Declined), refusal
         return refusal
 
     def transaction(self, plan: Plan) -> Txn:
-        pen = Pen()
-        pen.put(plan)
-        _, action = pen.take(self.scene, WorkId(1))
+        writer = TxnWriter()
+        writer.put(plan)
+        _, action = writer.take(self.state, WorkId(1))
         assert action is not None
         return action.txn
 
@@ -208,25 +208,25 @@ class Stage:
         """The rows whose revisions the transaction compares, each with the one that was read."""
         compares = self.transaction(plan).compares
         for compare in compares:
-            assert compare.revision == self.scene.book.revision(compare.key)
+            assert compare.revision == self.state.cache.revision(compare.key)
         return {compare.key for compare in compares}
 
-    def write(self, plan: Plan) -> Draft:
+    def write(self, plan: Plan) -> WriteSet:
         """The store takes it."""
-        draft = self.draft(plan)
+        write_set = self.draft(plan)
         for put in self.transaction(plan).puts:
             self.put(put.key, put.value)
-        for key in draft.deletes:
+        for key in write_set.deletes:
             self.put(key, None)
-        return draft
+        return write_set
 
     def row(self, name: VmName = SQL) -> VmRow:
-        return self.scene.book.vms[name]
+        return self.state.cache.vms[name]
 
 
-def rows_of(draft: Draft) -> dict[str, dict[str, Any]]:
-    return dict(draft.puts)
+def rows_of(write_set: WriteSet) -> dict[str, dict[str, Any]]:
+    return dict(write_set.puts)
 
 
-def ids_of(draft: Draft) -> list[int]:
-    return [note.id for note in draft.notes]
+def ids_of(write_set: WriteSet) -> list[int]:
+    return [note.id for note in write_set.log_entries]

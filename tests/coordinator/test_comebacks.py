@@ -46,8 +46,8 @@ def test_after_a_cold_start_each_group_is_where_it_was_if_that_node_is_there() -
     cold(world, "a", "b", "c")
 
     assert world.running() == {"a": ["v3"], "b": [], "c": ["v1", "v2"]}
-    assert world.core._desk.scene.book.view is not None
-    assert world.core._desk.scene.book.view.cold_at is not None
+    assert world.core._context.state.cache.view is not None
+    assert world.core._context.state.cache.view.cold_at is not None
 
 
 def test_a_node_that_dies_makes_no_cold_start() -> None:
@@ -129,13 +129,13 @@ def test_no_more_than_32_start_at_once_on_a_node() -> None:
 def test_a_cold_start_is_over_after_its_delay() -> None:
     stage = Stage()
     stage.vm(number=9)
-    view = stage.scene.book.view
+    view = stage.state.cache.view
     assert view is not None
-    stage.put(VIEW, {**view.data(), "cold_at": stage.scene.wall})
+    stage.put(VIEW, {**view.data(), "cold_at": stage.state.wall})
 
-    assert began_cold(stage.scene)
-    stage.scene.now += 31
-    assert not began_cold(stage.scene)
+    assert began_cold(stage.state)
+    stage.state.now += 31
+    assert not began_cold(stage.state)
 
 
 @pytest.mark.parametrize("name", "abc")
@@ -143,12 +143,12 @@ def test_after_a_cold_start_the_last_owner_comes_before_emptier_nodes(name: str)
     stage = Stage()
     stage.vm(owner=name, number=9)
     stage.vm(VmName("other"), owner=name)
-    view = stage.scene.book.view
+    view = stage.state.cache.view
     assert view is not None
     assert stage.draft(FailOver(SQL, life(name, 9))).puts
 
-    stage.put(VIEW, {**view.data(), "cold_at": stage.scene.wall})
+    stage.put(VIEW, {**view.data(), "cold_at": stage.state.wall})
     assert ids_of(stage.write(FailOver(SQL, life(name, 9)))) == [1069, 1200]
     assert stage.row().owner == name
-    assert Give(SQL).draft(stage.scene) is None
-    assert {A, B, C} == set(stage.scene.book.nodes)
+    assert Give(SQL).prepare(stage.state) is None
+    assert {A, B, C} == set(stage.state.cache.nodes)

@@ -42,16 +42,16 @@ def test_a_value_at_either_end_is_taken_and_one_beyond_changes_nothing(
     name: str, least: int, most: int
 ) -> None:
     world = formed()
-    book = world.core._desk.scene.book
+    cache = world.core._context.state.cache
     for fitting in (least, most):
         assert world.ask(SetProperty(name, fitting)) == Accepted({name: fitting})
-        assert number(book, name) == fitting
+        assert number(cache, name) == fitting
     before = world.row("cluster")
     for beyond in (least - 1, most + 1, "many", 10**20):
         answer = world.ask(SetProperty(name, beyond))
         assert isinstance(answer, Declined)
         assert (answer.status, answer.code) == (422, "out-of-range")
-        assert "(5913)" in answer.sentence
+        assert "(5913)" in answer.message
     assert world.row("cluster") == before
 
 
@@ -64,7 +64,7 @@ def test_several_are_set_together_or_none_of_them() -> None:
 
     answer = world.ask(SetProperties((good, ("description", "for tests"))))
     assert answer == Accepted({"AddEvictDelay": 30, "Description": "for tests"})
-    assert value(world.core._desk.scene.book, "Description") == "for tests"
+    assert value(world.core._context.state.cache, "Description") == "for tests"
 
 
 def test_a_name_that_is_unknown_is_answered_with_the_nearest_one() -> None:
@@ -72,7 +72,7 @@ def test_a_name_that_is_unknown_is_answered_with_the_nearest_one() -> None:
 
     assert isinstance(answer, Declined)
     assert answer.status == 404
-    assert "did you mean 'SameSubnetThreshold'?" in answer.sentence
+    assert "did you mean 'SameSubnetThreshold'?" in answer.message
 
 
 @pytest.mark.parametrize("name", ["FixQuorum", "PreventQuorum", "BackupInProgress"])
@@ -87,16 +87,16 @@ def test_properties_of_a_later_personality_are_there_only_with_it() -> None:
     older, later = cluster_of(), cluster_of(Personality.R2012)
     refused = older.ask(SetProperty("DynamicQuorum", 0))
     assert isinstance(refused, Declined)
-    assert "belongs to the personality 2012," in refused.sentence
+    assert "belongs to the personality 2012," in refused.message
     assert later.ask(SetProperty("DynamicQuorum", 0)) == Accepted({"DynamicQuorum": 0})
 
     between = cluster_of(Personality.V2012)
     assert between.ask(SetProperty("MigrationsPerNode", 4)) == Accepted({"MigrationsPerNode": 4})
     refused = between.ask(SetProperty("LowerQuorumPriorityNodeID", 1))
     assert isinstance(refused, Declined)
-    assert "2012r2" in refused.sentence
+    assert "2012r2" in refused.message
 
-    names = {entry["name"] for entry in listed(older.core._desk.scene.book)}
+    names = {entry["name"] for entry in listed(older.core._context.state.cache)}
     assert PROPERTIES.keys() - names == {
         *("DynamicQuorum", "LowerQuorumPriorityNodeID", "MigrationsPerNode")
     }

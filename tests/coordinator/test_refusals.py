@@ -56,8 +56,8 @@ def test_what_cannot_be_done_is_declined_with_a_sentence_and_changes_no_vm(
 
     assert isinstance(answer, Declined), answer
     assert answer.status == status
-    assert words in answer.sentence
-    assert answer.sentence.endswith(".")
+    assert words in answer.message
+    assert answer.message.endswith(".")
     after = {row.key: row for row in world.store.range("vm/") + world.store.range("view")}
     assert before == after
 
@@ -94,12 +94,12 @@ def test_a_busy_node_is_refused_with_the_attempt_that_keeps_it_busy() -> None:
         answer = world.ask(body)
         assert isinstance(answer, Declined)
         assert answer.status == 409
-        assert "attempt 1 of VM sql01" in answer.sentence
+        assert "attempt 1 of VM sql01" in answer.message
     moved = world.ask(MigrateVm(VmName("web01"), NodeName("d"), "2008r2", Verify.OFF))
     assert moved == Accepted({"attempt": 4}), "disjoint pairs may move at once"
     answer = world.ask(StopVm(SQL))
     assert isinstance(answer, Declined)
-    assert "attempt 1" in answer.sentence
+    assert "attempt 1" in answer.message
 
 
 def test_a_target_without_memory_or_down_or_paused_is_refused() -> None:

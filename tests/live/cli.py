@@ -12,7 +12,7 @@ from typing import Any
 import uvloop
 
 from cli.errors import DONE, ShellError
-from cli.io.runner import LiveDesk, invoke
+from cli.io.runner import LiveRunner, invoke
 from lab.__main__ import program
 from lab.commands.labs import find_api
 from lab.errors import LabError
@@ -59,7 +59,7 @@ class Cli:
         os.environ.update(self.env)
         try:
             with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):
-                code = invoke(program, words, LiveDesk(find_api, patience_s=0.2), KNOWN)
+                code = invoke(program, words, LiveRunner(find_api, patience_s=0.2), KNOWN)
         finally:
             os.environ.clear()
             os.environ.update(before)

@@ -12,7 +12,7 @@ from agent.vm.io.control_block import WorkerState
 from lab.cluster import Cluster
 from lab.polling import until
 from lab.process.procfs import runs, send
-from lab.recording.worker_probe import Witness, workers
+from lab.recording.worker_probe import WorkerProbe, workers
 
 
 class Frozen:
@@ -21,7 +21,7 @@ class Frozen:
     def __init__(self, node: str, vm: str) -> None:
         self._node, self._vm = node, vm
         self._memory_fd = -1
-        self._worker: Witness | None = None
+        self._worker: WorkerProbe | None = None
         self.steps_made = self.pages_changed = -1
         self.files_changed: list[str] = ["not looked at again"]
         self.outlets: list[str] = []

@@ -60,7 +60,7 @@ async def lab(home: Home, story: list[Path]) -> AsyncIterator[LabRecord]:
     story.append(record.state_dir / "logs")
     yield record
     if record.state_dir.exists():
-        await stop_lab(home.lab("lab"), patience_s=1.0)
+        await stop_lab(home.lab("lab"), timeout_s=1.0)
 
 
 async def until(true: Callable[[], object]) -> None:
@@ -101,7 +101,7 @@ async def test_stop_ends_every_process_and_leaves_nothing(home: Home, lab: LabRe
     everyone = [*lab.processes, *family(*lab.processes)]
     assert len(everyone) == 3 + 2 * 2
 
-    await stop_lab(lab, patience_s=1.0)
+    await stop_lab(lab, timeout_s=1.0)
 
     assert not any(runs(process) for process in everyone)
     assert home.labs() == ()
@@ -130,7 +130,7 @@ async def test_what_ignores_the_request_to_end_is_killed(home: Home) -> None:
     signal_node(record, "stubborn-1", signal.SIGSTOP, whole=True)
     everyone = [*record.processes, *family(*record.processes)]
 
-    await stop_lab(record, patience_s=0.1)
+    await stop_lab(record, timeout_s=0.1)
 
     assert not any(runs(process) for process in everyone)
 
@@ -194,7 +194,7 @@ async def test_labs_of_one_home_run_side_by_side(home: Home, lab: LabRecord) -> 
     assert not set(other.nodes[0].addresses.values()) & set(lab.nodes[0].addresses.values())
     assert [record.name for record in home.running()] == ["lab", "other"]
 
-    await stop_lab(other, patience_s=1.0)
+    await stop_lab(other, timeout_s=1.0)
     assert all(runs(process) for process in lab.processes)
 
 
@@ -318,7 +318,7 @@ print(asyncio.run(start_lab(topology, Home(Path({str(home.root)!r})), fabric, pr
         await until(lambda: "still here" in log.read_text())
         assert runs(record.node("node1").process)
     finally:
-        await stop_lab(record, patience_s=1.0)
+        await stop_lab(record, timeout_s=1.0)
     assert not any(runs(process) for process in record.processes)
 
 

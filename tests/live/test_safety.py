@@ -17,7 +17,7 @@ from lab.deploy.supervisor import (
 )
 from lab.home import LabRecord
 from lab.polling import until
-from lab.recording.worker_probe import Witness, running_on, workers
+from lab.recording.worker_probe import WorkerProbe, running_on, workers
 from protocol.io.clock import boottime
 from tests.live.cluster import FAILOVER_S, LEASE_S, live_cluster
 
@@ -123,7 +123,7 @@ async def second_round(cluster: Cluster, number: int) -> bool | None:
     return True if row["live"]["step"] == "S6" else None
 
 
-def only(lab: LabRecord, vm: str, *nodes: str) -> Witness:
+def only(lab: LabRecord, vm: str, *nodes: str) -> WorkerProbe:
     """The VM's worker; on one of `nodes`, if some are named."""
     found = workers(lab, vm)
     wanted = [one for one in found if not nodes or one.node in nodes]
@@ -134,7 +134,7 @@ def only(lab: LabRecord, vm: str, *nodes: str) -> Witness:
     return chosen
 
 
-def closed(found: list[Witness]) -> list[Witness]:
+def closed(found: list[WorkerProbe]) -> list[WorkerProbe]:
     for one in found:
         one.close()
     return found
@@ -143,7 +143,7 @@ def closed(found: list[Witness]) -> list[Witness]:
 class Watched:
     """How long a guest stood still at most, from look to look."""
 
-    def __init__(self, guest: Witness) -> None:
+    def __init__(self, guest: WorkerProbe) -> None:
         self._guest = guest
         self._steps, self._since_s = guest.steps, boottime()
         self.stood_s = 0.0

@@ -4,7 +4,7 @@ from hypothesis import strategies as st
 
 from protocol.names import Workload
 from protocol.units import BYTES_MAX
-from protocol.workload import WORKLOADS, format_workload, parse_workload, why_no_disk
+from protocol.workload import WORKLOADS, check_workload_disks, format_workload, parse_workload
 
 
 def test_a_workload_is_a_name_and_what_it_sets() -> None:
@@ -64,12 +64,12 @@ def test_a_block_that_no_disk_takes_is_refused(text: str, says: str) -> None:
 
 def test_a_guest_that_needs_a_disk_is_told_what_is_wrong_with_the_vms() -> None:
     ledger = Workload("ledger")
-    assert why_no_disk(Workload("wave"), ()) is None
-    assert why_no_disk(ledger, (1 << 20,)) is None
-    assert "the VM has none" in (why_no_disk(ledger, ()) or "")
-    assert "at least 33280 bytes" in (why_no_disk(ledger, (512, 1 << 20)) or "")
+    assert check_workload_disks(Workload("wave"), ()) is None
+    assert check_workload_disks(ledger, (1 << 20,)) is None
+    assert "the VM has none" in (check_workload_disks(ledger, ()) or "")
+    assert "at least 33280 bytes" in (check_workload_disks(ledger, (512, 1 << 20)) or "")
     odd = Workload("ledger", block_bytes=700)
-    assert "cannot write blocks of 700 bytes" in (why_no_disk(odd, (1 << 20,)) or "")
+    assert "cannot write blocks of 700 bytes" in (check_workload_disks(odd, (1 << 20,)) or "")
 
 
 @given(

@@ -13,13 +13,13 @@ class JumpingSelector(selectors.DefaultSelector):
 
     def __init__(self, patience_s: float = 0.0) -> None:
         super().__init__()
-        self.patience_s = patience_s  # a few ms let bytes between real local sockets arrive
+        self.timeout_s = patience_s  # a few ms let bytes between real local sockets arrive
         self.skipped_s = 0.0
 
     def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
         if timeout is None:
             return super().select(None)  # no timer to jump to: only a file can wake us
-        waited_s = min(max(timeout, 0.0), self.patience_s)
+        waited_s = min(max(timeout, 0.0), self.timeout_s)
         ready = super().select(waited_s)
         if not ready:
             self.skipped_s += max(timeout, 0.0) - waited_s

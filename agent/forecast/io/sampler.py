@@ -25,7 +25,7 @@ from agent.migration.stream.compression import Packer
 from agent.vm.io.instance import Vm, Watch
 from agent.vm.io.registry import Vms
 from protocol.errors import ClusterError
-from protocol.migration_options import Compress, Travel
+from protocol.migration_options import Compress, MigrationOptions
 from protocol.names import PAGE_BYTES
 
 Found = TypeVar("Found")
@@ -70,13 +70,13 @@ class Sampler:
             sample = await self._probe(vm, seen, order.travel)
             told = await asyncio.to_thread(sampling.answer, action, sample, seen.cost_s)
         except ClusterError as error:
-            told = sampling.refused(order, error.sentence)
+            told = sampling.refused(order, error.message)
         except OSError as error:  # a worker that dies takes its page table along
             reason = f"The writes of {order.vm} cannot be found: {error.strerror}."
             told = sampling.refused(order, reason)
         self._feed(Answered(told))
 
-    async def _probe(self, vm: Vm, seen: Looks, travel: Travel) -> Sample:
+    async def _probe(self, vm: Vm, seen: Looks, travel: MigrationOptions) -> Sample:
         """What its pages are like, from some of them. Memory that is going is not looked at."""
         windows, memory = seen.windows(), vm.memory
         if vm.is_ending or vm.lacks_pages or memory is None:
@@ -136,7 +136,7 @@ async def _timed(call: Callable[[], Found], seen: Looks) -> tuple[float, Found]:
     return (began_s + ended_s) / 2, found
 
 
-def probe(memory: VmMemory, travel: Travel) -> tuple[float, float, float]:
+def probe(memory: VmMemory, travel: MigrationOptions) -> tuple[float, float, float]:
     """The share of zero pages among some groups of neighbours; what compressing leaves of the
     others, and how many bytes a second one thread compresses.
     """

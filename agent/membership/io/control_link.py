@@ -10,7 +10,7 @@ import itertools
 from collections.abc import Callable, Sequence
 from typing import get_args
 
-from agent.events import Event, LinkDown, LinkUp, Told
+from agent.events import Event, LinkDown, LinkUp, MessageReceived
 from agent.io.log import Log
 from agent.membership.leader_discovery import Search
 from protocol.errors import PeerUnreachable, ProtocolError
@@ -106,7 +106,7 @@ class ControlLink:
                         f"the coordinator said {type(message).__name__}, which is not for an agent"
                     )
                 self._search.heard(message, asyncio.get_running_loop().time())
-                self._feed(Told(message))
+                self._feed(MessageReceived(message))
         except (PeerUnreachable, ProtocolError) as error:
             return str(error)
         return "the coordinator closed the link"

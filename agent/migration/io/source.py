@@ -37,7 +37,7 @@ from agent.vm.io.worker_handle import VmWorker
 from protocol.errors import ClusterError, NotReady, PeerUnreachable
 from protocol.io.threads import WorkThread
 from protocol.messages import MigrationMessage, RoundRecord
-from protocol.migration_options import Travel
+from protocol.migration_options import MigrationOptions
 from protocol.names import AttemptId, NetworkName, Verify, VmName, VmSpec
 
 PROGRESS_EVERY_S = 0.2
@@ -56,7 +56,7 @@ class Outgoing:
     """
 
     vm: VmName
-    travel: Travel
+    travel: MigrationOptions
     stop: threading.Event = field(default_factory=threading.Event)
     thread: WorkThread = field(default_factory=lambda: WorkThread("passes"))
     """Where its passes are sent and its guest's writes are looked for, one after the other."""

@@ -6,9 +6,9 @@ and only the pages stay, until the target has them all or will never ask again.
 
 from dataclasses import replace
 
-from agent.actions import CloseAttempt, DestroyVm, SayToPeer, Tell
+from agent.actions import CloseAttempt, DestroyVm, SendToCoordinator, SendToPeer
 from agent.events import PeerSaid, VmDestroyed
-from agent.migration.context import DeadlinePassed, Here, VmLost
+from agent.migration.context import DeadlinePassed, NodeContext, VmLost
 from agent.migration.postcopy.events import (
     EndGuest,
     MapDrawn,
@@ -27,9 +27,9 @@ from agent.migration.source_states import (
     Leaving,
     Listing,
     Next,
+    PrecopyProgress,
     Serving,
-    Switch,
-    Trip,
+    Switchover,
     progress,
 )
 from protocol.messages import (
@@ -48,7 +48,7 @@ LATE_S = 0.001
 """A run of pages that lie apart is taken out of memory in microseconds, and there are hundreds."""
 
 
-def listing(state: Listing, event: Event, order: Migrate, here: Here) -> Next | None:
+def listing(state: Listing, event: Event, order: Migrate, context: NodeContext) -> Next | None:
     """S7: what is dirty already goes out of the target's memory, and S10 is over where no other
     node has to let go of a disk and nothing is compared, before the guest is paused. None: as in
     every state before the consent.
@@ -58,53 +58,57 @@ def listing(state: Listing, event: Event, order: Migrate, here: Here) -> Next | 
     match event:
         case MapDrawn(_, parts):
             named: tuple[MigrationMessage, ...] = (*parts, MissingNamed(order.attempt))
-            return state, tuple(SayToPeer(order.attempt, message) for message in named)
+            return state, tuple(SendToPeer(order.attempt, message) for message in named)
         case PeerSaid(_, MissingTaken(_, pages, reason)) if not state.opening:
             if reason:
-                return replace(state, trip=_without(state.trip, reason), ready=True), ()
+                return replace(state, precopy=_without(state.precopy, reason), ready=True), ()
             if pages and not state.again:  # that took long, and the guest went on writing
                 return replace(state, again=True), (NameAgain(order.attempt),)
-            if here.has_files or order.verify is not Verify.OFF:
+            if context.has_files or order.verify is not Verify.OFF:
                 return replace(state, ready=True), ()
-            opens = SayToPeer(order.attempt, OpenStorage(order.attempt, order.epoch))
+            opens = SendToPeer(order.attempt, OpenStorage(order.attempt, order.epoch))
             return replace(state, opening=True), (opens,)
         case PeerSaid(_, StorageOpened()) if state.opening:
-            trip = replace(state.trip, opened=True)
-            return replace(state, trip=trip, opening=False, ready=True), ()
+            precopy = replace(state.precopy, opened=True)
+            return replace(state, precopy=precopy, opening=False, ready=True), ()
     return None
 
 
-def _without(trip: Trip, reason: str) -> Trip:
+def _without(precopy: PrecopyProgress, reason: str) -> PrecopyProgress:
     """What is left travels before the switch after all, and the record says why."""
     note = f"Not after the switch, but before it: the target says that {reason}"
-    return replace(trip, post_copy=False, stop_reason=f"{trip.stop_reason} {note}")
+    return replace(precopy, post_copy=False, stop_reason=f"{precopy.stop_reason} {note}")
 
 
-def late(trip: Trip, order: Migrate) -> SendLate:
+def late(precopy: PrecopyProgress, order: Migrate) -> SendLate:
     """S9: as many pages travel as take no longer than it takes to name them."""
-    seconds = sum(record.seconds for record in trip.rounds)
-    pages = sum(record.pages for record in trip.rounds)
+    seconds = sum(record.seconds for record in precopy.rounds)
+    pages = sum(record.pages for record in precopy.rounds)
     most = int(pages / seconds * LATE_S) if seconds > 0 else 0
-    return SendLate(order.attempt, len(trip.rounds), most)
+    return SendLate(order.attempt, len(precopy.rounds), most)
 
 
 def committed(
-    switch: Switch, ended: Ended, served: RoundRecord | None, order: Migrate, here: Here
+    switchover: Switchover,
+    ended: Ended,
+    served: RoundRecord | None,
+    order: Migrate,
+    context: NodeContext,
 ) -> Next:
     """S11 is over and the VM is the target's, without all of its pages."""
-    state = Serving(ended, switch.trip)
+    state = Serving(ended, switchover.precopy)
     if served is not None:
-        return _served(state, served, order, here)
-    trip = switch.trip
-    told = progress(order, here, Step.PULL, trip, trip.rounds[-1], parts=ended.parts)
+        return _served(state, served, order, context)
+    precopy = switchover.precopy
+    told = progress(order, context, Step.PULL, precopy, precopy.rounds[-1], parts=ended.parts)
     return state, (EndGuest(order.vm), ServePages(order.attempt), told)
 
 
-def serve(state: Serving, event: Event, order: Migrate, here: Here, now: float) -> Next:
+def serve(state: Serving, event: Event, order: Migrate, context: NodeContext, now: float) -> Next:
     """Until the target has all, or can be known to ask no more. The guest stays where it is."""
     match event:
         case PullServed(_, record):
-            return _served(state, record, order, here)
+            return _served(state, record, order, context)
         case PullJoined():
             return replace(state, broken_s=None), ()
         case PullBroke(is_over=True) | Superseded() | DeadlinePassed():
@@ -118,21 +122,21 @@ def serve(state: Serving, event: Event, order: Migrate, here: Here, now: float) 
             gone = replace(state, has_left=True)
             return (gone, ()) if state.broken_s is None else _leave(gone, order)
         case VmLost():
-            ended = replace(state.ended, term=here.term)
-            return Done(ended), (CloseAttempt(order.attempt), Tell(ended))
+            ended = replace(state.ended, term=context.term)
+            return Done(ended), (CloseAttempt(order.attempt), SendToCoordinator(ended))
         case VmDestroyed():
             return state, ()
     return state, ()
 
 
-def _served(state: Serving, record: RoundRecord, order: Migrate, here: Here) -> Next:
-    trip = replace(state.trip, rounds=(*state.trip.rounds, record))
+def _served(state: Serving, record: RoundRecord, order: Migrate, context: NodeContext) -> Next:
+    precopy = replace(state.precopy, rounds=(*state.precopy.rounds, record))
     # What was not compared at the switch has come since, and always with a checksum.
     proven = order.verify is not Verify.OFF
-    ended = replace(state.ended, verified=proven or None, rounds=trip.rounds)
-    state = replace(state, trip=trip, ended=ended)
+    ended = replace(state.ended, verified=proven or None, rounds=precopy.rounds)
+    state = replace(state, precopy=precopy, ended=ended)
     after, actions = _leave(state, order)
-    return after, (progress(order, here, Step.PULL, trip, record), *actions)
+    return after, (progress(order, context, Step.PULL, precopy, record), *actions)
 
 
 def _leave(state: Serving, order: Migrate) -> Next:

@@ -7,8 +7,8 @@ source that is gone takes the missing pages along, and with them the VM, which i
 from dataclasses import replace
 from typing import TypeGuard
 
-from agent.actions import Action, CloseAttempt, DigestMemory, SetHolds, Tell
-from agent.migration.context import DeadlinePassed, Here
+from agent.actions import Action, CloseAttempt, DigestMemory, SendToCoordinator, SetHolds
+from agent.migration.context import DeadlinePassed, NodeContext
 from agent.migration.postcopy.events import (
     LateLanded,
     LoseVm,
@@ -57,23 +57,25 @@ def compared(missing: Missing, order: Reserve) -> Next:
     return Digesting(missing), (digests,) if missing.has_late else ()
 
 
-def _known(state: Resuming, pages: int, order: Reserve, here: Here, now: float) -> Next:
+def _known(state: Resuming, pages: int, order: Reserve, context: NodeContext, now: float) -> Next:
     """S9 took longer than the commit."""
     assert state.pull is not None
     ended = replace(state.ended, parts=(Part("last pages", max(0.0, now - state.since_s)),))
     pulled = replace(state.pull, left_pages=pages, awaits_late=False)
-    release = SetHolds(order.vm, state.epoch, released(here.holds, Hold.ATTEMPT))
+    release = SetHolds(order.vm, state.epoch, released(context.holds, Hold.ATTEMPT))
     return Resuming(ended, state.epoch, now, pulled), (release,)
 
 
-def pull(state: Resuming | Pulling, event: Event, order: Reserve, here: Here, now: float) -> Next:
+def pull(
+    state: Resuming | Pulling, event: Event, order: Reserve, context: NodeContext, now: float
+) -> Next:
     """What happens between the commit and the last page."""
-    ended, pulled = replace(state.ended, term=here.term), state.pull
+    ended, pulled = replace(state.ended, term=context.term), state.pull
     if pulled is None or pulled.is_done:
         return state, ()
     match event:
         case LateLanded(_, pages) if isinstance(state, Resuming) and pulled.awaits_late:
-            return _known(state, pages, order, here, now)
+            return _known(state, pages, order, context, now)
         case PullDone() if isinstance(state, Resuming):
             return replace(state, pull=replace(pulled, is_done=True)), ()
         case PullDone():
@@ -93,13 +95,13 @@ def pull(state: Resuming | Pulling, event: Event, order: Reserve, here: Here, no
                 return _lose(state, pulled, reason, ended, order)
             return replace(state, pull=pulled), ()
         case DeadlinePassed() if pulled.broken_s is not None:
-            reason = f"it could not be reached for {here.limits.pull_grace_s:g} s."
+            reason = f"it could not be reached for {context.limits.pull_grace_s:g} s."
             return _lose(state, pulled, reason, ended, order)
     return state, ()
 
 
 def _over(ended: Ended, order: Reserve, *actions: Action) -> Next:
-    return Done(ended), (CloseAttempt(order.attempt), *actions, Tell(ended))
+    return Done(ended), (CloseAttempt(order.attempt), *actions, SendToCoordinator(ended))
 
 
 def _lose(

@@ -62,7 +62,7 @@ def _tree(metadata: Metadata) -> Iterator[Finding]:
         try:
             check_name(node.name)
         except BadName as exc:
-            yield Finding("bad-name", f"file {node.id}: {exc.sentence}")
+            yield Finding("bad-name", f"file {node.id}: {exc.message}")
         if metadata.children[node.parent].get(folded(node.name)) != node.id:
             yield Finding("twice", f"{path} is the name of two files")
         if total_blocks(node.extents) != blocks_for(node.size_bytes):

@@ -34,19 +34,19 @@ def check(head: bytes, area: bytes, blocks: int) -> Report:
         superblock = read_superblock(head, blocks)
         found = replayed(superblock, area)
     except NotMountable as exc:
-        return Report(0, 0, 0, (Finding("not-mountable", exc.sentence),))
+        return Report(0, 0, 0, (Finding("not-mountable", exc.message),))
     findings = []
     copies = zip(SUPERBLOCK_PLACES, layout.copies(head), strict=True)
     for place, copy in copies:
         if copy is None:
-            sentence = f"the superblock in block {place} is broken; the other one is whole"
-            findings.append(Finding("broken-copy", sentence, harmful=False))
+            message = f"the superblock in block {place} is broken; the other one is whole"
+            findings.append(Finding("broken-copy", message, harmful=False))
     for slot in found.broken_slots:
-        sentence = f"checkpoint {slot} is broken; the other one and the journal are whole"
-        findings.append(Finding("broken-copy", sentence, harmful=False))
+        message = f"checkpoint {slot} is broken; the other one and the journal are whole"
+        findings.append(Finding("broken-copy", message, harmful=False))
     if found.broken_records:
-        sentence = f"{found.broken_records} records of the journal have one broken copy"
-        findings.append(Finding("broken-copy", sentence, harmful=False))
+        message = f"{found.broken_records} records of the journal have one broken copy"
+        findings.append(Finding("broken-copy", message, harmful=False))
     if found.damage is not None:
         findings.append(Finding("broken-journal", found.damage))
     findings += inspect(found.metadata, superblock)

@@ -148,7 +148,7 @@ def _replay(found: Replay, mirrors: list[bytes]) -> None:
             for change in journal_records.decode(frame.payload):
                 found.metadata.apply(change)
         except Damaged as exc:
-            found.damage = exc.sentence
+            found.damage = exc.message
             return
         last = journal.placed(packed(RECORD, uuid, frame), journal.position)
         if len(whole) < len(mirrors):

@@ -246,7 +246,7 @@ class NodeDisks:
             try:
                 reason = await remove_keys(lun, action.cluster, lives)
             except DiskError as error:
-                reason = error.sentence
+                reason = error.message
         if ownership is not None and not reason:
             ownership.feed(owner_events.LivesGone(lives))
         self._feed(events.LivesRemoved(disk, lives, reason))
@@ -300,10 +300,10 @@ class NodeDisks:
                 await format_disk(ownership.lun, label, epoch, action.force)
                 reason = ""
             except VolumeError as error:
-                reason = error.sentence
+                reason = error.message
             except DiskError as error:
                 # What it wrote may still be on its way: the next owner needs its keys gone.
-                reason = error.sentence
+                reason = error.message
                 ownership.feed(owner_events.Faulted(reason))
             await self._read(disk, ownership.lun)
         self._feed(events.VolumeMade(disk, epoch, label, reason))
@@ -328,7 +328,7 @@ class NodeDisks:
             try:
                 await service.remove_folder(f"/{action.vm}", action.vm, action.vm_epoch)
             except (DiskError, VolumeError) as error:
-                reason = error.sentence
+                reason = error.message
         told = action.disk, action.epoch, action.vm, action.vm_epoch
         self._feed(events.FolderRemoved(*told, reason))
 

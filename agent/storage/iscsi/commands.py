@@ -114,4 +114,4 @@ def unit(inquiry: bytes, ids: bytes, limits: bytes, capacity: bytes) -> Unit:
         most = BlockLimits.read(limits).transfer_max if limits else 0
         return Unit(naa, f"{who.vendor} {who.product}", Capacity.read16(capacity), most)
     except BadResponse as error:
-        raise MediumError(error.sentence) from None
+        raise MediumError(error.message) from None

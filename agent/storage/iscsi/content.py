@@ -47,7 +47,7 @@ def content_in(head: bytes, tail: bytes, blocks: int) -> Content:
     except ForeignContent as error:
         if is_witness(head):  # only now: a volume leaves a record between its superblocks
             return Content(DiskContent.WITNESS)
-        return Content(DiskContent.FOREIGN, reason=error.sentence)
+        return Content(DiskContent.FOREIGN, reason=error.message)
     except NotMountable as error:
-        return Content(DiskContent.DAMAGED, reason=error.sentence)
+        return Content(DiskContent.DAMAGED, reason=error.message)
     return Content(DiskContent.OURS, superblock.label, Epoch(superblock.epoch))

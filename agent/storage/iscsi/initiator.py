@@ -182,9 +182,9 @@ class Session:
                 handler(pdu)
         except LoginRefused as error:
             self.refused = True
-            self.end(error.sentence)
+            self.end(error.message)
         except IscsiError as error:
-            self.end(f"the target breaks the rules: {error.sentence}")
+            self.end(f"the target breaks the rules: {error.message}")
 
     def tick(self, now: float) -> None:
         """Called a few times a second: pings, and the end of patience."""

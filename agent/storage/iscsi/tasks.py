@@ -144,7 +144,7 @@ def _by_sense(data: bytes) -> Ending:
     try:
         sense = read_sense(data)
     except BadResponse as error:
-        return Ending(Verdict.FAILED, MediumError(error.sentence))
+        return Ending(Verdict.FAILED, MediumError(error.message))
     match sense.key:
         case SenseKey.UNIT_ATTENTION if sense.code in _PREEMPTIONS:
             return Ending(Verdict.PREEMPTED, Conflict(f"the target says {sense.name}"), sense)

@@ -203,5 +203,5 @@ def _failed(wanted: Trial, reason: str) -> Tried:
 
 
 def _sentence(error: Exception) -> str:
-    said = error.sentence if isinstance(error, DiskError) else f"no answer within {WITHIN_S:g} s"
+    said = error.message if isinstance(error, DiskError) else f"no answer within {WITHIN_S:g} s"
     return f"{said[:1].upper()}{said[1:]}."

@@ -21,7 +21,7 @@ from agent.vm.io.saved_memory import Standing, read_memory, write_memory
 from agent.vm.saved_state import state_folder
 from protocol.errors import Refused
 from protocol.names import Epoch, VmName, VmSpec
-from protocol.workload import why_no_disk
+from protocol.workload import check_workload_disks
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +56,9 @@ class Storage:
 
         To boot is also to make what is not there yet.
         """
-        if wrong := why_no_disk(spec.workload, tuple(disk.size_bytes for disk in spec.disks)):
+        if wrong := check_workload_disks(
+            spec.workload, tuple(disk.size_bytes for disk in spec.disks)
+        ):
             raise Refused(wrong)
         if not spec.volumes:
             return OpenDisks(epoch)

@@ -108,9 +108,9 @@ class WitnessLun:
             self._cut("the disk witness did not answer in time")
             raise self._hangs(within_s) from None
         except (SessionBroken, LoginRefused) as error:
-            self._cut(error.sentence)
+            self._cut(error.message)
             raise PeerUnreachable(
-                f"the disk witness {self.disk} is not reached: {error.sentence}"
+                f"the disk witness {self.disk} is not reached: {error.message}"
             ) from error
         except asyncio.CancelledError:
             self._cut("nobody waits for the disk witness any more")

@@ -9,7 +9,7 @@ from cli.commands.vm import save, storage, transfer
 from cli.errors import DONE, BadWords, Declined
 from cli.paths import path
 from cli.render import tables
-from cli.session import ApiUrl, Call, Data, Json, Lab, NoWait, Session, desk_of, examples
+from cli.session import ApiUrl, Call, Data, Json, Lab, NoWait, Session, examples, get_runner
 from cli.waiting import until_vm
 from protocol.names import Fill
 from protocol.units import parse_size
@@ -148,7 +148,7 @@ def create(
         await session.api.post("/vms", body)
         return await answer(session, name, None if off or no_wait else "Online", "was created")
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @vm.command("list", epilog=examples("hvlab vm list", "hvlab vm list --json"))
@@ -162,7 +162,7 @@ def list_all(
         session.show(rows, lambda: [tables.vms(rows)] if rows else ["There are no VMs."])
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @vm.command(epilog=examples("hvlab vm show sql01", "hvlab vm show sql01 --json"))
@@ -176,7 +176,7 @@ def show(
         session.show(row, lambda: [tables.vm(row)])
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @vm.command(
@@ -208,7 +208,7 @@ def change(
         session.show(row, lambda: [tables.vm(row)])
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 async def turn(session: Session, name: str, word: str, already: str, state: str | None) -> int:
@@ -236,7 +236,7 @@ def start(
     async def command(session: Session) -> int:
         return await turn(session, name, "start", "vm-on", None if no_wait else "Online")
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @vm.command(epilog=examples("hvlab vm stop sql01"))
@@ -253,7 +253,7 @@ def stop(
     async def command(session: Session) -> int:
         return await turn(session, name, "stop", "vm-off", None if no_wait else "Offline")
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 @vm.command(epilog=examples("hvlab vm delete sql01"))
@@ -267,7 +267,7 @@ def delete(
         session.show({"name": name, "deleted": True}, lambda: [f"{name} was deleted."])
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 def add_to(app: typer.Typer) -> None:

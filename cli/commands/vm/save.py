@@ -6,7 +6,7 @@ import typer
 
 from cli.errors import DONE
 from cli.paths import path
-from cli.session import ApiUrl, Call, Data, Json, Lab, NoWait, Session, desk_of, examples
+from cli.session import ApiUrl, Call, Data, Json, Lab, NoWait, Session, examples, get_runner
 from cli.waiting import VmFailed, until_row
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="The VM.")]
@@ -37,7 +37,7 @@ def save(
         session.show(row, lambda: [f"{name} {word}: {row['state']} on {row['node']}."])
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 def _is_over(row: Data) -> bool:
@@ -63,7 +63,7 @@ def discard(
         session.show(row, lambda: [f"The saved state of {name} was discarded."])
         return DONE
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 def add_to(vm: typer.Typer) -> None:

@@ -6,7 +6,7 @@ import typer
 
 from cli.errors import DONE, FAILED, BadWords
 from cli.paths import path
-from cli.session import ApiUrl, Call, Data, Json, Lab, Session, desk_of, examples
+from cli.session import ApiUrl, Call, Data, Json, Lab, Session, examples, get_runner
 from cli.waiting import follow
 from protocol.units import exact_size
 
@@ -83,7 +83,7 @@ def move_storage(
         wanted = ("cancelled",) if cancel else ("completed", None) if no_wait else ("completed",)
         return DONE if row["outcome"] in wanted else FAILED
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 def add_to(vm: typer.Typer) -> None:

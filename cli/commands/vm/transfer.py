@@ -8,7 +8,7 @@ import typer
 
 from cli.errors import DONE, FAILED, BadWords, Declined
 from cli.paths import path
-from cli.session import ApiUrl, Call, Data, Json, Lab, NoWait, Session, desk_of, examples
+from cli.session import ApiUrl, Call, Data, Json, Lab, NoWait, Session, examples, get_runner
 from cli.waiting import follow
 from protocol.units import exact_size
 
@@ -90,7 +90,7 @@ def export(
         asked = await session.api.post(path("vms", name, "export"), body)
         return await _show(session, name, asked, "export", no_wait)
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 def bring_in(
@@ -119,7 +119,7 @@ def bring_in(
         )
         return await _show(session, name, asked, "import", no_wait)
 
-    desk_of(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(Call(as_json, lab, api), command)
 
 
 def _said(session: Session, folder: str, name: str) -> dict[str, Any]:

@@ -33,21 +33,21 @@ class Asker:
             return reply_to(NOT_YET, status)
 
     def unknown_attempt(self, number: str) -> Reply:
-        sentence = f"There is no migration attempt {number!r}: name one that exists."
-        return self.missing("unknown-attempt", sentence)
+        message = f"There is no migration attempt {number!r}: name one that exists."
+        return self.missing("unknown-attempt", message)
 
     def unknown(
         self, thing: str, name: str, rows: Iterable[Data], otherwise: str = "name one that exists"
     ) -> Reply:
         """None of the `rows` has that name."""
-        sentence = unknown(thing, name, (row["name"] for row in rows if row["name"]), otherwise)
-        return self.missing(f"unknown-{thing.split()[-1].lower()}", sentence)
+        message = unknown(thing, name, (row["name"] for row in rows if row["name"]), otherwise)
+        return self.missing(f"unknown-{thing.split()[-1].lower()}", message)
 
-    def missing(self, code: str, sentence: str) -> Reply:
+    def missing(self, code: str, message: str) -> Reply:
         """A coordinator that does not lead may not know it yet, and must not deny it."""
         if waiting := self.picture.waiting:
             return error(HTTPStatus.SERVICE_UNAVAILABLE, "no-quorum", waiting)
-        return error(HTTPStatus.NOT_FOUND, code, sentence)
+        return error(HTTPStatus.NOT_FOUND, code, message)
 
 
 def done(reply: Reply) -> bool:

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from coordinator.io.api.schemas import from_status
-from coordinator.store.cache import Book
+from coordinator.store.cache import StoreCache
 from coordinator.store.interface import Row, Store
 from coordinator.store.rows import COUNTER, event_key
 
@@ -45,9 +45,9 @@ def _gravity(level: str) -> int:
 
 async def newest_index(store: Store) -> int:
     """The index of the newest event; 0 if there is none."""
-    book = Book()
-    book.learn_row(await store.get(COUNTER))
-    return book.counter.events
+    cache = StoreCache()
+    cache.apply_row(await store.get(COUNTER))
+    return cache.counter.events
 
 
 async def following(

@@ -53,8 +53,8 @@ class Route:
         )
 
 
-def error(status: int, code: str, sentence: str) -> Reply:
-    return Reply(status, {"error": {"code": code, "message": sentence}})
+def error(status: int, code: str, message: str) -> Reply:
+    return Reply(status, {"error": {"code": code, "message": message}})
 
 
 def reply_to(response: Response, status: int) -> Reply:
@@ -62,7 +62,7 @@ def reply_to(response: Response, status: int) -> Reply:
     match response:
         case Accepted(body):
             return Reply(status, body)
-        case Declined(refused, code, sentence):
-            return error(refused, code, sentence)
-        case Unknown(sentence):
-            return error(HTTPStatus.GATEWAY_TIMEOUT, "unknown-outcome", sentence)
+        case Declined(refused, code, message):
+            return error(refused, code, message)
+        case Unknown(message):
+            return error(HTTPStatus.GATEWAY_TIMEOUT, "unknown-outcome", message)

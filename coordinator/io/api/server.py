@@ -44,9 +44,9 @@ Next = Callable[[web.Request], Awaitable[web.StreamResponse]]
 class Refusal(Exception):
     """The request is not let through to its handler."""
 
-    def __init__(self, status: int, code: str, sentence: str) -> None:
-        super().__init__(sentence)
-        self.reply = error(status, code, sentence)
+    def __init__(self, status: int, code: str, message: str) -> None:
+        super().__init__(message)
+        self.reply = error(status, code, message)
 
 
 Tables = Callable[[str], tuple[Mapping[str, Route], Feed] | None]
@@ -100,8 +100,8 @@ def application(
 async def _follow(request: web.Request, feed: Feed) -> web.StreamResponse:
     query = _checked(requests.FeedQuery, dict(request.query))
     if feed.full:
-        sentence = f"{SUBSCRIBERS_MAX} subscribers listen already: close one of them."
-        raise Refusal(HTTPStatus.SERVICE_UNAVAILABLE, "too-many-subscribers", sentence)
+        message = f"{SUBSCRIBERS_MAX} subscribers listen already: close one of them."
+        raise Refusal(HTTPStatus.SERVICE_UNAVAILABLE, "too-many-subscribers", message)
     return await feed.serve(request, query.after)
 
 
@@ -110,8 +110,8 @@ def _of_one(request: web.Request, clusters: Tables) -> tuple[Mapping[str, Route]
     _check_name(name)
     found = clusters(name)
     if found is None:
-        sentence = f"There is no cluster {name!r} here: /clusters lists those that there are."
-        raise Refusal(HTTPStatus.NOT_FOUND, "unknown-cluster", sentence)
+        message = f"There is no cluster {name!r} here: /clusters lists those that there are."
+        raise Refusal(HTTPStatus.NOT_FOUND, "unknown-cluster", message)
     return found
 
 
@@ -177,8 +177,8 @@ def _checked(model: type[BaseModel], given: bytes | dict[str, str]) -> Any:
             return model.model_validate_json(given)
         return model.model_validate(given)
     except ValidationError as exc:
-        sentence = sentence_of(exc, model)
-        raise Refusal(HTTPStatus.UNPROCESSABLE_ENTITY, "bad-request", sentence) from None
+        message = sentence_of(exc, model)
+        raise Refusal(HTTPStatus.UNPROCESSABLE_ENTITY, "bad-request", message) from None
 
 
 def _answering(allowed_names: Collection[str]) -> Any:
@@ -200,8 +200,8 @@ def _answering(allowed_names: Collection[str]) -> Any:
             response = _json(error(HTTPStatus.SERVICE_UNAVAILABLE, "store-failed", str(exc)))
         except Exception:
             log.exception("request-failed", method=request.method, path=request.path)
-            sentence = "The coordinator made a mistake: its log says which."
-            response = _json(error(HTTPStatus.INTERNAL_SERVER_ERROR, "internal", sentence))
+            message = "The coordinator made a mistake: its log says which."
+            response = _json(error(HTTPStatus.INTERNAL_SERVER_ERROR, "internal", message))
         if not response.prepared:
             response.headers.update(HEADERS)
         log.debug("request", method=request.method, path=request.path, status=response.status)
@@ -248,14 +248,14 @@ def _of_http(request: web.Request, exc: web.HTTPException) -> Reply:
     match exc:
         case web.HTTPMethodNotAllowed(allowed_methods=allowed):
             right = ", ".join(sorted(allowed))
-            sentence = f"{request.method} does not go here: {request.path} knows {right}."
-            return error(exc.status, "method-not-allowed", sentence)
+            message = f"{request.method} does not go here: {request.path} knows {right}."
+            return error(exc.status, "method-not-allowed", message)
         case web.HTTPNotFound():
-            sentence = f"There is nothing at {request.path}: /api/docs shows what there is."
-            return error(exc.status, "not-found", sentence)
+            message = f"There is nothing at {request.path}: /api/docs shows what there is."
+            return error(exc.status, "not-found", message)
         case web.HTTPRequestEntityTooLarge():
-            sentence = f"The body is larger than {BODY_BYTES_MAX} bytes: send less."
-            return error(exc.status, "too-large", sentence)
+            message = f"The body is larger than {BODY_BYTES_MAX} bytes: send less."
+            return error(exc.status, "too-large", message)
         case _:
             return error(exc.status, "bad-request", f"{exc.reason}.")
 

@@ -19,7 +19,7 @@ from coordinator.multicluster.neighbours import Neighbours, neighbours, nodes_wa
 from coordinator.multicluster.routing import called, place_for_new, room_of
 from coordinator.requests import Declined, Request, Response, SetInstallation
 from coordinator.status.snapshot import Picture
-from coordinator.store.cache import Book
+from coordinator.store.cache import StoreCache
 from coordinator.store.interface import Store
 from coordinator.store.rows import CLUSTER, VIEW
 from coordinator.store.validation_row import ValidationRow
@@ -160,11 +160,11 @@ class Rooms(Neighbourhood):
         """From the stores: a core that has just begun may not have read its own yet."""
         books, judged = [], []
         for other in (one for one in self._rooms if one is not room):
-            book = Book()
+            cache = StoreCache()
             for prefix in SHARED:
                 for row in await other.store.range(prefix, limit=ROWS_MAX):
-                    book.learn_row(row)
-            books.append(book)
+                    cache.apply_row(row)
+            books.append(cache)
             rows = other.seat.picture().validations
             judged += [ValidationRow(data["validation"], data).judged for data in rows]
         return neighbours(books, [one for one in judged if one is not None])

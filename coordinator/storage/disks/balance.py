@@ -3,7 +3,7 @@
 from coordinator.storage.disks import fencing, queries
 from coordinator.storage.disks.plans import MoveDisk
 from coordinator.store.disk_rows import DiskState
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from protocol.disks import DiskRole
 from protocol.names import NodeName, NodeState, Personality
 
@@ -11,18 +11,18 @@ PAUSE_S = 30.0
 """Between two moves: each lets the guests of a volume wait for a moment."""
 
 
-def next_move(scene: Scene) -> MoveDisk | None:
+def next_move(state: CoreState) -> MoveDisk | None:
     """From who owns the most to who owns the fewest, while they are at least two apart.
 
     Only while nothing else is under way: every disk Online, nobody to be fenced, no migration.
     """
-    cluster = scene.book.cluster
-    rows = [row for row in queries.ordered(scene) if row.role is not DiskRole.VM]
-    if cluster is None or cluster.personality is not Personality.R2012 or scene.book.unclosed:
+    cluster = state.cache.cluster
+    rows = [row for row in queries.ordered(state) if row.role is not DiskRole.VM]
+    if cluster is None or cluster.personality is not Personality.R2012 or state.cache.unclosed:
         return None
-    if any(r.state is not DiskState.ONLINE or not fencing.may_move(scene, r) for r in rows):
+    if any(r.state is not DiskState.ONLINE or not fencing.may_move(state, r) for r in rows):
         return None
-    up = [node for node in scene.book.nodes if scene.node_state(node) is NodeState.UP]
+    up = [node for node in state.cache.nodes if state.node_state(node) is NodeState.UP]
     owned = {node: [r for r in rows if r.owner == node] for node in sorted(up)}
     if not owned:
         return None
@@ -31,11 +31,11 @@ def next_move(scene: Scene) -> MoveDisk | None:
     if len(owned[most]) - len(owned[fewest]) < 2:
         return None
     for row in owned[most]:
-        if _could_own(scene, row.id, fewest):
+        if _could_own(state, row.id, fewest):
             return MoveDisk(None, row.id, fewest)
     return None
 
 
-def _could_own(scene: Scene, disk: str, node: NodeName) -> bool:
-    row = queries.by_name(scene, disk)
-    return row is not None and any(n == node for _, _, n in queries.candidates(scene, row))
+def _could_own(state: CoreState, disk: str, node: NodeName) -> bool:
+    row = queries.by_name(state, disk)
+    return row is not None and any(n == node for _, _, n in queries.candidates(state, row))

@@ -13,8 +13,8 @@ from coordinator.requests import Declined
 from coordinator.storage.disks import fencing, queries
 from coordinator.store.disk_rows import DiskRow, disk_key
 from coordinator.store.rows import VIEW
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, RequestPlan
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import RequestPlan, WriteSet
 from protocol.names import Incarnation
 
 
@@ -26,42 +26,44 @@ class Exempt(RequestPlan):
     disk: str
     oath: bool
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        row = queries.by_name(scene, self.disk)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        row = queries.by_name(core_state, self.disk)
         if row is None:
-            return queries.unknown_disk(scene, self.disk)
-        dead = _dead(scene, row)
+            return queries.unknown_disk(core_state, self.disk)
+        dead = _dead(core_state, row)
         if not dead:
-            return _nothing_to_force(scene, row)
+            return _nothing_to_force(core_state, row)
         if not self.oath:
-            sentence = (
+            message = (
                 f"The keys of {', '.join(dead)} have not been removed from {row.name}. Swear that"
                 " their nodes are off, and stay so until they join again (oath); otherwise what"
                 " they still write destroys what others write."
             )
-            return Declined(409, "oath-missing", sentence)
+            return Declined(409, "oath-missing", message)
         kept = tuple(r for r in row.registrants if r.incarnation not in dead)
         freed = replace(row, registrants=kept)
-        note = entries.forced(row.name, row.volume, dead)
-        return Draft(relies=(VIEW,), puts=((disk_key(row.id), freed.data()),), notes=(note,))
+        log_entry = entries.forced(row.name, row.volume, dead)
+        return WriteSet(
+            read_set=(VIEW,), puts=((disk_key(row.id), freed.data()),), log_entries=(log_entry,)
+        )
 
-    def answer(self, scene: Scene) -> dict[str, object]:
+    def answer(self, state: CoreState) -> dict[str, object]:
         return {"disk": self.disk, "forced": True}
 
 
-def _dead(scene: Scene, row: DiskRow) -> tuple[Incarnation, ...]:
+def _dead(state: CoreState, row: DiskRow) -> tuple[Incarnation, ...]:
     """Those who are to be fenced and are in no held view."""
-    inside = fencing.members(scene)
-    lives = [life.incarnation for life in fencing.departed(scene, row)]
-    return tuple(sorted(life for life in lives if life not in inside))
+    inside = fencing.members(state)
+    lives = [incarnation.incarnation for incarnation in fencing.departed(state, row)]
+    return tuple(sorted(incarnation for incarnation in lives if incarnation not in inside))
 
 
-def _nothing_to_force(scene: Scene, row: DiskRow) -> Declined:
-    if lives := [life.incarnation for life in fencing.departed(scene, row)]:
-        sentence = (
+def _nothing_to_force(state: CoreState, row: DiskRow) -> Declined:
+    if lives := [incarnation.incarnation for incarnation in fencing.departed(state, row)]:
+        message = (
             f"{', '.join(lives)}, whose keys are to be removed from {row.name}, is in the"
             " membership and lives: stop its node first, nobody can swear that it is off."
         )
-        return Declined(409, "node-lives", sentence)
-    sentence = f"Nobody who left can still write to {row.name}: there is nothing to force."
-    return Declined(409, "nothing-to-force", sentence)
+        return Declined(409, "node-lives", message)
+    message = f"Nobody who left can still write to {row.name}: there is nothing to force."
+    return Declined(409, "nothing-to-force", message)

@@ -7,8 +7,8 @@ from coordinator.eventlog import entries
 from coordinator.storage.disks import queries
 from coordinator.store.disk_rows import DiskRow, Registrant, disk_key
 from coordinator.store.rows import VIEW
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, InternalPlan
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import InternalPlan, WriteSet
 from protocol.disks import GENERATION_LAST, DiskId, FencedLife
 from protocol.names import Incarnation
 
@@ -16,20 +16,20 @@ STRANGERS_MAX = 64
 """So many lives that left, and were never granted the disk, have their keys removed as well."""
 
 
-def members(scene: Scene) -> frozenset[Incarnation]:
+def members(state: CoreState) -> frozenset[Incarnation]:
     """The lives of the held view; none while no view holds."""
-    return frozenset(m.incarnation for m in (scene.held.members if scene.held else ()))
+    return frozenset(m.incarnation for m in (state.held.members if state.held else ()))
 
 
-def departed(scene: Scene, row: DiskRow) -> list[FencedLife]:
+def departed(state: CoreState, row: DiskRow) -> list[FencedLife]:
     """Registrants whose keys must go: lives that the held view has not, and those that are marked.
 
     Nothing that is on the disk moves while there is one. Without a held view nobody is fenced, for
     then nobody is known to be out.
     """
-    if scene.held is None:
+    if state.held is None:
         return []
-    inside, found = members(scene), []
+    inside, found = members(state), []
     for registrant in row.registrants:
         if registrant.incarnation not in inside:
             found.append(FencedLife(registrant.incarnation, GENERATION_LAST))
@@ -38,34 +38,38 @@ def departed(scene: Scene, row: DiskRow) -> list[FencedLife]:
     return found
 
 
-def may_move(scene: Scene, row: DiskRow) -> bool:
+def may_move(state: CoreState, row: DiskRow) -> bool:
     """The disk and what is on it may be given to somebody: every registrant is a member."""
-    return scene.held is not None and not departed(scene, row)
+    return state.held is not None and not departed(state, row)
 
 
-def order_for(scene: Scene, row: DiskRow) -> tuple[FencedLife, ...]:
+def order_for(state: CoreState, row: DiskRow) -> tuple[FencedLife, ...]:
     """What a fencer is told: who has to go, and lives that left and may have registered."""
-    wanted = departed(scene, row)
+    wanted = departed(state, row)
     if not wanted:
         return ()
-    named = {life.incarnation for life in wanted}
-    left = () if scene.book.view is None else scene.book.view.left[-STRANGERS_MAX:]
-    inside = members(scene)
-    more = [FencedLife(life) for life in left if life not in named and life not in inside]
+    named = {incarnation.incarnation for incarnation in wanted}
+    left = () if state.cache.view is None else state.cache.view.left[-STRANGERS_MAX:]
+    inside = members(state)
+    more = [
+        FencedLife(incarnation)
+        for incarnation in left
+        if incarnation not in named and incarnation not in inside
+    ]
     return (*wanted, *more)
 
 
 def fencer(
-    scene: Scene, row: DiskRow, lives: tuple[FencedLife, ...], turn: int = 0
+    state: CoreState, row: DiskRow, lives: tuple[FencedLife, ...], turn: int = 0
 ) -> Agent | None:
     """A member with a path and a key of its own on the disk: its owner whenever it can.
 
     The owner also ends what it did for these lives as redirected ones. If it does not answer, the
     others have their `turn`: files that VMs open under a newer epoch are closed to older ones.
     """
-    out = {life.incarnation: life.generation for life in lives}
+    out = {incarnation.incarnation: incarnation.generation for incarnation in lives}
     able = []
-    for agent in queries.members(scene):
+    for agent in queries.members(state):
         status = queries.status_of(agent, row.id)
         if status is None or not status.paths_up or not status.key or status.is_lost:
             continue
@@ -73,7 +77,7 @@ def fencer(
         # One that gave a key up may have the next, and be the only one that can remove the first.
         if status.key[-1] <= out.get(agent.incarnation, 0):
             continue
-        if owns or scene.may_own(agent.node, agent.incarnation):
+        if owns or state.may_own(agent.node, agent.incarnation):
             able.append((not owns, agent.incarnation in out, agent.node, agent))
     able.sort(key=lambda one: one[:3])
     return able[turn % len(able)][3] if able else None
@@ -91,9 +95,9 @@ class Admit(InternalPlan):
     incarnation: Incarnation
     registrations: int
 
-    def draft(self, scene: Scene) -> Draft | None:
-        row = scene.book.disks.get(self.disk)
-        if row is None or not self._is_member(scene):
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        row = core_state.cache.disks.get(self.disk)
+        if row is None or not self._is_member(core_state):
             return None
         known = row.registrant(self.incarnation)
         if known is not None and (known.fenced_to or known.registrations >= self.registrations):
@@ -102,13 +106,13 @@ class Admit(InternalPlan):
         admitted = replace(
             row, registrants=(*others, Registrant(self.incarnation, self.registrations))
         )
-        return Draft(relies=(VIEW,), puts=((disk_key(row.id), admitted.data()),))
+        return WriteSet(read_set=(VIEW,), puts=((disk_key(row.id), admitted.data()),))
 
-    def _is_member(self, scene: Scene) -> bool:
-        view = scene.book.view
+    def _is_member(self, state: CoreState) -> bool:
+        view = state.cache.view
         return (
             view is not None
-            and self.incarnation in members(scene)
+            and self.incarnation in members(state)
             and any(member.incarnation == self.incarnation for member in view.view.members)
         )
 
@@ -120,12 +124,12 @@ class TakeFenced(InternalPlan):
     disk: DiskId
     lives: tuple[FencedLife, ...]
 
-    def draft(self, scene: Scene) -> Draft | None:
-        row = scene.book.disks.get(self.disk)
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        row = core_state.cache.disks.get(self.disk)
         if row is None:
             return None
-        done = {life.incarnation: life.generation for life in self.lives}
-        out = departed(scene, row)
+        done = {incarnation.incarnation: incarnation.generation for incarnation in self.lives}
+        out = departed(core_state, row)
         gone = [
             wanted.incarnation
             for wanted in out
@@ -140,9 +144,11 @@ class TakeFenced(InternalPlan):
             for r in row.registrants
             if r.incarnation not in gone or r.incarnation in alive
         )
-        note = entries.fenced(row.name, tuple(gone))
+        log_entry = entries.fenced(row.name, tuple(gone))
         fenced = replace(row, registrants=kept)
-        return Draft(relies=(VIEW,), puts=((disk_key(row.id), fenced.data()),), notes=(note,))
+        return WriteSet(
+            read_set=(VIEW,), puts=((disk_key(row.id), fenced.data()),), log_entries=(log_entry,)
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,19 +158,19 @@ class Banish(InternalPlan):
     disk: DiskId
     incarnation: Incarnation
 
-    def draft(self, scene: Scene) -> Draft | None:
-        row = scene.book.disks.get(self.disk)
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        row = core_state.cache.disks.get(self.disk)
         known = None if row is None else row.registrant(self.incarnation)
         if row is None or known is None or known.fenced_to >= GENERATION_LAST:
             return None
         marked = marked_row(row, self.incarnation, GENERATION_LAST)
-        return Draft(puts=((disk_key(row.id), marked.data()),))
+        return WriteSet(puts=((disk_key(row.id), marked.data()),))
 
 
-def marked_row(row: DiskRow, life: Incarnation, generation: int) -> DiskRow:
+def marked_row(row: DiskRow, incarnation: Incarnation, generation: int) -> DiskRow:
     """`row` with the keys of `life` up to `generation` to be fenced."""
     registrants = tuple(
-        replace(r, fenced_to=max(r.fenced_to, generation)) if r.incarnation == life else r
+        replace(r, fenced_to=max(r.fenced_to, generation)) if r.incarnation == incarnation else r
         for r in row.registrants
     )
     return replace(row, registrants=registrants)

@@ -10,8 +10,8 @@ from coordinator.storage.disks import fencing, queries
 from coordinator.storage.vm import group_disks
 from coordinator.storage.volumes.settings import volumes_root
 from coordinator.store.disk_rows import DiskRow
-from coordinator.txn.context import Desk
-from coordinator.txn.state import Scene
+from coordinator.txn.context import CoreContext
+from coordinator.txn.state import CoreState
 from protocol.disks import NO_KEY, DiskId, DiskRole, DiskStatus, DiskUse, VolumeMode
 from protocol.messages import GrantDisk, ToAgent, UseDisks, VolumeAt, VolumeGone
 from protocol.names import Member, NetworkName
@@ -45,15 +45,15 @@ class Pace:
 class Telling:
     """Compares what a node shows with what it ought to; repeats itself until both are one."""
 
-    def __init__(self, desk: Desk) -> None:
-        self._desk = desk
+    def __init__(self, context: CoreContext) -> None:
+        self._context = context
         self._pace = Pace()
 
     def tell(self, agent: Agent, networks: tuple[NetworkName, ...]) -> None:
         """A member whose report has come is told what it lacks."""
         if agent.storage is None:
             return
-        rows = [r for r in queries.ordered(self._desk.scene) if r.role is not DiskRole.WITNESS]
+        rows = [r for r in queries.ordered(self._context.state) if r.role is not DiskRole.WITNESS]
         self._use(agent, rows)
         for row in rows:
             self._grant(agent, row)
@@ -65,8 +65,8 @@ class Telling:
         self._pace.keep(links)
 
     def _say(self, agent: Agent, about: Hashable, message: ToAgent) -> None:
-        if self._pace.may_say((agent.link, about), message, self._desk.scene.now):
-            self._desk.send(agent, message)
+        if self._pace.may_say((agent.link, about), message, self._context.state.now):
+            self._context.send(agent, message)
 
     def _once(self, agent: Agent, about: Hashable, message: ToAgent) -> None:
         """What needs no repetition: the words go out when they are others than the last ones."""
@@ -76,8 +76,8 @@ class Telling:
 
     def _use(self, agent: Agent, rows: list[DiskRow]) -> None:
         uses = tuple(DiskUse(row.id, row.name, row.role, row.epoch) for row in rows)
-        scene = self._desk.scene
-        message = UseDisks(self._desk.cluster, scene.term, agent.incarnation, uses)
+        state = self._context.state
+        message = UseDisks(self._context.cluster, state.term, agent.incarnation, uses)
         statuses = [queries.status_of(agent, row.id) for row in rows]
         if any(s is not None and s.paths_up and not s.key and not s.is_lost for s in statuses):
             self._say(agent, "use", message)
@@ -86,18 +86,18 @@ class Telling:
 
     def _grant(self, agent: Agent, row: DiskRow) -> None:
         """The registration is written first; the row that says so is what allows the grant."""
-        status, scene = queries.status_of(agent, row.id), self._desk.scene
+        status, state = queries.status_of(agent, row.id), self._context.state
         if status is None or not status.key or status.is_lost:
             return
         known = row.registrant(agent.incarnation)
         if known is not None and known.fenced_to:
             return
         if known is None or known.registrations < status.registrations:
-            self._desk.pen.put(fencing.Admit(row.id, agent.incarnation, status.registrations))
+            self._context.writer.put(fencing.Admit(row.id, agent.incarnation, status.registrations))
         elif status.granted < status.registrations:
             message = GrantDisk(
-                self._desk.cluster,
-                scene.term,
+                self._context.cluster,
+                state.term,
                 agent.incarnation,
                 row.id,
                 known.registrations,
@@ -105,11 +105,11 @@ class Telling:
             self._say(agent, ("grant", row.id), message)
 
     def _place(self, agent: Agent, row: DiskRow, networks: tuple[NetworkName, ...]) -> None:
-        scene = self._desk.scene
-        mode = queries.mode_of(scene, row)
-        owner = None if mode is VolumeMode.OFFLINE else owner_of(scene, row)
-        head = self._desk.cluster, scene.term, agent.incarnation
-        root, mode = volumes_root(scene.book.cluster), mode if owner else VolumeMode.OFFLINE
+        state = self._context.state
+        mode = queries.mode_of(state, row)
+        owner = None if mode is VolumeMode.OFFLINE else owner_of(state, row)
+        head = self._context.cluster, state.term, agent.incarnation
+        root, mode = volumes_root(state.cache.cluster), mode if owner else VolumeMode.OFFLINE
         if group_disks.is_private(row):
             # No folder, and no way through the owner: who has files open there waits.
             root, mode = "", VolumeMode.DIRECT
@@ -127,25 +127,25 @@ class Telling:
         here = {row.id for row in rows if queries.has_files(row)}
         for access in agent.storage.volumes if agent.storage is not None else ():
             if access.disk not in here:
-                scene = self._desk.scene
-                head = self._desk.cluster, scene.term, agent.incarnation
+                state = self._context.state
+                head = self._context.cluster, state.term, agent.incarnation
                 message = VolumeGone(*head, access.disk, access.volume)
                 self._say(agent, ("gone", access.disk), message)
 
 
-def owner_of(scene: Scene, row: DiskRow) -> Member | None:
+def owner_of(state: CoreState, row: DiskRow) -> Member | None:
     """The owner as a member, with all its addresses; None while nobody has the disk."""
-    if not row.is_served or scene.held is None:
+    if not row.is_served or state.held is None:
         return None
-    for member in scene.held.members:
+    for member in state.held.members:
         if member.node == row.owner and member.incarnation == row.owner_incarnation:
-            return with_all_addresses(scene, member)
+            return with_all_addresses(state, member)
     return None
 
 
-def networks_for_csv(scene: Scene) -> tuple[NetworkName, ...]:
+def networks_for_csv(state: CoreState) -> tuple[NetworkName, ...]:
     """What carries CSV now, and then the others in the order in which it would move to them."""
-    return csv_order(networks_of(scene), conditions(scene))
+    return csv_order(networks_of(state), conditions(state))
 
 
 def without_key(status: DiskStatus, disk: DiskId) -> DiskStatus:

@@ -18,31 +18,31 @@ from coordinator.store.disk_rows import (
     gone_disk_key,
 )
 from coordinator.store.rows import VIEW
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, InternalPlan
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import InternalPlan, WriteSet
 from protocol.disks import GENERATION_LAST, DiskId
 from protocol.names import Epoch, Incarnation, NodeName
 
 
-def given(scene: Scene, row: DiskRow, avoid: frozenset[NodeName]) -> DiskRow | None:
+def given(state: CoreState, row: DiskRow, avoid: frozenset[NodeName]) -> DiskRow | None:
     """`row` in the hands of the best node, under the next epoch; None if nobody may have it."""
-    if not fencing.may_move(scene, row):
+    if not fencing.may_move(state, row):
         return None
-    found = [node for _, _, node in queries.candidates(scene, row, avoid)]
+    found = [node for _, _, node in queries.candidates(state, row, avoid)]
     if not found:
         return None
     node: NodeName | None = row.move_to if row.move_to in found else found[0]
     if group_disks.is_private(row):
-        node = group_disks.place(scene, row, found)
+        node = group_disks.place(state, row, found)
     pending = moved(row, "give")
-    agent = None if node is None else scene.agents.at(node)
+    agent = None if node is None else state.agents.at(node)
     if agent is None or pending is None:
         return None
     return replace(
         pending,
         owner=node,
         owner_incarnation=agent.incarnation,
-        epoch=Epoch(queries.epoch_seen(scene, row) + 1),
+        epoch=Epoch(queries.epoch_seen(state, row) + 1),
         move_to=None,
         reason="",
     )
@@ -55,15 +55,17 @@ class Own(InternalPlan):
     disk: DiskId
     avoid: frozenset[NodeName] = frozenset()
 
-    def draft(self, scene: Scene) -> Draft | None:
-        row = scene.book.disks.get(self.disk)
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        row = core_state.cache.disks.get(self.disk)
         if row is None or row.is_served:
             return None
-        owned = given(scene, row, self.avoid)
+        owned = given(core_state, row, self.avoid)
         if owned is None or owned.owner is None:
             return None
-        note = entries.disk_pending(owned.name, owned.owner, owned.epoch)
-        return Draft(relies=(VIEW,), puts=((disk_key(row.id), owned.data()),), notes=(note,))
+        log_entry = entries.disk_pending(owned.name, owned.owner, owned.epoch)
+        return WriteSet(
+            read_set=(VIEW,), puts=((disk_key(row.id), owned.data()),), log_entries=(log_entry,)
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,8 +77,8 @@ class TakeOwned(InternalPlan):
     epoch: Epoch
     reason: str = ""
 
-    def draft(self, scene: Scene) -> Draft | None:
-        row = scene.book.disks.get(self.disk)
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        row = core_state.cache.disks.get(self.disk)
         if row is None or not owned_at(row, self.incarnation, self.epoch):
             return None
         if not self.reason and row.format_as:
@@ -87,10 +89,10 @@ class TakeOwned(InternalPlan):
         # A disk is given away without a reason: one that stands here is why it is no volume.
         then = replace(then, reason=self.reason or row.reason)
         if self.reason:
-            note = entries.disk_failed(row.name, row.volume, row.owner, self.reason)
+            log_entry = entries.disk_failed(row.name, row.volume, row.owner, self.reason)
         else:
-            note = entries.disk_online(row.name, row.volume, row.owner, row.epoch)
-        return Draft(puts=((disk_key(row.id), then.data()),), notes=(note,))
+            log_entry = entries.disk_online(row.name, row.volume, row.owner, row.epoch)
+        return WriteSet(puts=((disk_key(row.id), then.data()),), log_entries=(log_entry,))
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,21 +107,21 @@ class TakeFormatted(InternalPlan):
     label: str
     reason: str = ""
 
-    def draft(self, scene: Scene) -> Draft | None:
-        row = scene.book.disks.get(self.disk)
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        row = core_state.cache.disks.get(self.disk)
         if row is None or not owned_at(row, self.incarnation, self.epoch) or row.owner is None:
             return None
         if not row.format_as or row.format_as != self.label:
             return None
         if not self.reason:
             done = replace(row, format_as="", overwrite=False)
-            return Draft(puts=((disk_key(row.id), done.data()),))
+            return WriteSet(puts=((disk_key(row.id), done.data()),))
         if row.state is not DiskState.PENDING:
             return None
         # Nothing of it was touched: it is what it was, for whoever asks again (with force).
-        note = entries.disk_failed(row.name, row.volume, row.owner, self.reason)
+        log_entry = entries.disk_failed(row.name, row.volume, row.owner, self.reason)
         kept = replace(as_available(row), reason=self.reason)
-        return Draft(puts=((disk_key(row.id), kept.data()),), notes=(note,))
+        return WriteSet(puts=((disk_key(row.id), kept.data()),), log_entries=(log_entry,))
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,8 +135,8 @@ class TakeReleased(InternalPlan):
     generation: int = GENERATION_LAST
     reason: str = ""
 
-    def draft(self, scene: Scene) -> Draft | None:
-        row = scene.book.disks.get(self.disk)
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        row = core_state.cache.disks.get(self.disk)
         if row is None or not owned_at(row, self.incarnation, self.epoch) or row.owner is None:
             return None
         if row.leaving and row.state is DiskState.RELEASING:
@@ -143,14 +145,18 @@ class TakeReleased(InternalPlan):
         if free is None:
             return None
         free = replace(free, reason=self.reason)
-        notes = []
+        log_entries = []
         if not self.is_clean:
             free = fencing.marked_row(free, self.incarnation, self.generation)
-            notes.append(entries.owner_gave_up(row.name, row.volume, row.owner, self.reason))
-        elif (next_one := given(scene, free, frozenset())) is not None and next_one.owner:
-            notes.append(entries.disk_pending(row.name, next_one.owner, next_one.epoch))
+            log_entries.append(entries.owner_gave_up(row.name, row.volume, row.owner, self.reason))
+        elif (next_one := given(core_state, free, frozenset())) is not None and next_one.owner:
+            log_entries.append(entries.disk_pending(row.name, next_one.owner, next_one.epoch))
             free = next_one
-        return Draft(relies=(VIEW,), puts=((disk_key(row.id), free.data()),), notes=tuple(notes))
+        return WriteSet(
+            read_set=(VIEW,),
+            puts=((disk_key(row.id), free.data()),),
+            log_entries=tuple(log_entries),
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -160,28 +166,30 @@ class LoseOwner(InternalPlan):
     disk: DiskId
     incarnation: Incarnation
 
-    def draft(self, scene: Scene) -> Draft | None:
-        row = scene.book.disks.get(self.disk)
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        row = core_state.cache.disks.get(self.disk)
         if row is None or not row.is_served or row.owner_incarnation != self.incarnation:
             return None
-        if scene.held is None or scene.in_held_view(row.owner, self.incarnation):
+        if core_state.held is None or core_state.in_held_view(row.owner, self.incarnation):
             return None
         free = moved(row, "lost")
         if free is None or row.owner is None:
             return None
         reason = f"node {row.owner}, its owner, was removed from the cluster"
-        note = entries.disk_owner_lost(row.name, row.volume, row.owner, row.epoch)
+        log_entry = entries.disk_owner_lost(row.name, row.volume, row.owner, row.epoch)
         free = replace(free, reason=reason)
-        return Draft(relies=(VIEW,), puts=((disk_key(row.id), free.data()),), notes=(note,))
+        return WriteSet(
+            read_set=(VIEW,), puts=((disk_key(row.id), free.data()),), log_entries=(log_entry,)
+        )
 
 
-def removed(row: DiskRow, cleared: bool) -> Draft:
+def removed(row: DiskRow, cleared: bool) -> WriteSet:
     """The row goes. Unless its owner cleared the keys, who has one is remembered: they have to be
     fenced if the disk ever comes again.
     """
     gone = GoneDiskRow(row.id, row.epoch, () if cleared else row.registrants)
-    return Draft(
+    return WriteSet(
         puts=((gone_disk_key(row.id), gone.data()),),
         deletes=(disk_key(row.id),),
-        notes=(entries.disk_removed(row.name),),
+        log_entries=(entries.disk_removed(row.name),),
     )

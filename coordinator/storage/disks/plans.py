@@ -18,8 +18,8 @@ from coordinator.store.disk_rows import (
     gone_disk_key,
 )
 from coordinator.store.rows import CLUSTER, vm_key
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, InternalPlan, RequestPlan
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
 from protocol.disks import DiskId, DiskRole
 from protocol.names import NodeName
 
@@ -35,48 +35,48 @@ class AddDisk(RequestPlan):
     request: RequestId
     disk: DiskId
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        book = scene.book
-        if book.cluster is None:
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        cache = core_state.cache
+        if cache.cluster is None:
             return NO_CLUSTER
-        if self.disk in book.disks:
-            sentence = f"{book.disks[self.disk].name} is that disk: it is in the cluster already."
-            return Declined(409, "disk-exists", sentence)
-        if refusal := queries.why_elsewhere(scene, self.disk):
+        if self.disk in cache.disks:
+            message = f"{cache.disks[self.disk].name} is that disk: it is in the cluster already."
+            return Declined(409, "disk-exists", message)
+        if refusal := queries.why_elsewhere(core_state, self.disk):
             return refusal
-        if quorum_disk.is_witness(scene, self.disk):
-            sentence = f"Disk {self.disk} is the witness of the quorum: it is nothing else."
-            return Declined(409, "disk-is-witness", sentence)
-        found = queries.available(scene).get(self.disk)
+        if quorum_disk.is_witness(core_state, self.disk):
+            message = f"Disk {self.disk} is the witness of the quorum: it is nothing else."
+            return Declined(409, "disk-is-witness", message)
+        found = queries.available(core_state).get(self.disk)
         if found is None:
-            return _not_available(scene, self.disk)
-        if not DISK_ID.fullmatch(self.disk) or len(book.disks) >= DISKS_MAX:
-            sentence = f"A cluster has at most {DISKS_MAX} disks, each with a proper id."
-            return Declined(409, "too-many-disks", sentence)
-        row = queries.new_row(scene, found)
-        gone = (gone_disk_key(self.disk),) if self.disk in book.gone_disks else ()
-        return Draft(
-            relies=(CLUSTER,),
+            return _not_available(core_state, self.disk)
+        if not DISK_ID.fullmatch(self.disk) or len(cache.disks) >= DISKS_MAX:
+            message = f"A cluster has at most {DISKS_MAX} disks, each with a proper id."
+            return Declined(409, "too-many-disks", message)
+        row = queries.new_row(core_state, found)
+        gone = (gone_disk_key(self.disk),) if self.disk in cache.gone_disks else ()
+        return WriteSet(
+            read_set=(CLUSTER,),
             puts=((disk_key(row.id), row.data()),),
             deletes=gone,
-            notes=(entries.disk_added(row.name, row.size_bytes),),
+            log_entries=(entries.disk_added(row.name, row.size_bytes),),
         )
 
-    def answer(self, scene: Scene) -> dict[str, object]:
-        return {"disk": scene.book.disks[self.disk].name}
+    def answer(self, state: CoreState) -> dict[str, object]:
+        return {"disk": state.cache.disks[self.disk].name}
 
 
-def _not_available(scene: Scene, disk: DiskId) -> Declined:
-    seen = queries.seen_by(scene, disk)
-    missing = sorted(a.node for a in queries.members(scene) if a.node not in seen)
+def _not_available(state: CoreState, disk: DiskId) -> Declined:
+    seen = queries.seen_by(state, disk)
+    missing = sorted(a.node for a in queries.members(state) if a.node not in seen)
     if not seen:
-        sentence = f"No node sees a disk {disk!r}: name one that `disk list --available` shows."
-        return Declined(404, "unknown-disk", sentence)
-    sentence = (
+        message = f"No node sees a disk {disk!r}: name one that `disk list --available` shows."
+        return Declined(404, "unknown-disk", message)
+    message = (
         f"Disk {disk} is not seen by {', '.join(missing)}: a clustered disk must be seen by all"
         " nodes."
     )
-    return Declined(409, "disk-not-shared", sentence)
+    return Declined(409, "disk-not-shared", message)
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,10 +86,10 @@ class RemoveDisk(RequestPlan):
     request: RequestId
     disk: str
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        row = queries.by_name(scene, self.disk)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        row = queries.by_name(core_state, self.disk)
         if row is None:
-            return queries.unknown_disk(scene, self.disk)
+            return queries.unknown_disk(core_state, self.disk)
         if row.role is not DiskRole.AVAILABLE:
             return not_available_storage(row)
         if row.state is DiskState.OFFLINE:
@@ -98,10 +98,10 @@ class RemoveDisk(RequestPlan):
         if leaving is None or row.owner is None:
             return busy(row)
         leaving = replace(leaving, leaving=True)
-        note = entries.disk_moving(row.name, row.volume, row.owner, "it leaves the cluster")
-        return Draft(puts=((disk_key(row.id), leaving.data()),), notes=(note,))
+        log_entry = entries.disk_moving(row.name, row.volume, row.owner, "it leaves the cluster")
+        return WriteSet(puts=((disk_key(row.id), leaving.data()),), log_entries=(log_entry,))
 
-    def answer(self, scene: Scene) -> dict[str, object]:
+    def answer(self, state: CoreState) -> dict[str, object]:
         return {"disk": self.disk}
 
 
@@ -114,51 +114,51 @@ class MoveDisk(RequestPlan):
     node: NodeName | None = None
     volumes_only: bool = False
 
-    def draft(self, scene: Scene) -> Draft | Declined | None:
-        row = _wanted(scene, self.disk, self.volumes_only)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined | None:
+        row = _wanted(core_state, self.disk, self.volumes_only)
         if isinstance(row, Declined):
             return row if self.request is not None else None
         if self.request is not None and queries.is_csv(row) and not self.volumes_only:
-            sentence = (
+            message = (
                 f"{row.name} is the shared volume {row.volume} (5948): move it with"
                 f" `csv move {row.volume}`."
             )
-            return Declined(409, "use-csv", sentence)
+            return Declined(409, "use-csv", message)
         if group_disks.is_private(row):
-            return _moves_with_group(scene, row) if self.request is not None else None
-        target = self._target(scene, row)
+            return _moves_with_group(core_state, row) if self.request is not None else None
+        target = self._target(core_state, row)
         if isinstance(target, Declined):
             return target if self.request is not None else None
         leaving = moved(row, "move")
         if leaving is None or row.owner is None:
             return busy(row) if self.request is not None else None
         why = f"it moves to node {target}" if self.request else f"node {row.owner} gives it away"
-        note = entries.disk_moving(row.name, row.volume, row.owner, why)
+        log_entry = entries.disk_moving(row.name, row.volume, row.owner, why)
         leaving = replace(leaving, move_to=target)
-        return Draft(puts=((disk_key(row.id), leaving.data()),), notes=(note,))
+        return WriteSet(puts=((disk_key(row.id), leaving.data()),), log_entries=(log_entry,))
 
-    def _target(self, scene: Scene, row: DiskRow) -> NodeName | Declined:
-        able = [node for _, _, node in queries.candidates(scene, row, {row.owner or NodeName("")})]
+    def _target(self, state: CoreState, row: DiskRow) -> NodeName | Declined:
+        able = [node for _, _, node in queries.candidates(state, row, {row.owner or NodeName("")})]
         if self.node is None:
             if able:
                 return able[0]
-            sentence = f"No other node could own {row.name}: none has a path to it and is Up."
-            return Declined(409, "no-other-owner", sentence)
-        if self.node not in scene.book.nodes:
-            return preconditions.unknown_node(scene, self.node)
+            message = f"No other node could own {row.name}: none has a path to it and is Up."
+            return Declined(409, "no-other-owner", message)
+        if self.node not in state.cache.nodes:
+            return preconditions.unknown_node(state, self.node)
         if self.node == row.owner and row.is_served:
-            sentence = f"Node {self.node} owns {row.name} already: choose another node."
-            return Declined(409, "same-node", sentence)
+            message = f"Node {self.node} owns {row.name} already: choose another node."
+            return Declined(409, "same-node", message)
         if self.node not in able:
-            sentence = (
+            message = (
                 f"Node {self.node} could not own {row.name} now: it must be Up, and have a path to"
                 " the disk and a registration there."
             )
-            return Declined(409, "cannot-own", sentence)
+            return Declined(409, "cannot-own", message)
         return self.node
 
-    def answer(self, scene: Scene) -> dict[str, object]:
-        row = queries.by_name(scene, self.disk)
+    def answer(self, state: CoreState) -> dict[str, object]:
+        row = queries.by_name(state, self.disk)
         to = None if row is None else row.move_to or row.owner
         return {"disk": self.disk, "node": to}
 
@@ -169,12 +169,12 @@ class Release(InternalPlan):
 
     disk: DiskId
 
-    def draft(self, scene: Scene) -> Draft | None:
-        row = scene.book.disks.get(self.disk)
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        row = core_state.cache.disks.get(self.disk)
         leaving = None if row is None or not row.leaving else moved(row, "move")
         if leaving is None:
             return None
-        return Draft(puts=((disk_key(leaving.id), leaving.data()),))
+        return WriteSet(puts=((disk_key(leaving.id), leaving.data()),))
 
 
 @dataclass(frozen=True, slots=True)
@@ -186,47 +186,47 @@ class SetMaintenance(RequestPlan):
     on: bool
     volumes_only: bool = False
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        row = _wanted(scene, self.disk, self.volumes_only)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        row = _wanted(core_state, self.disk, self.volumes_only)
         if isinstance(row, Declined):
             return row
         if row.role is DiskRole.WITNESS:
             return not_available_storage(row)
         if row.maintenance == self.on:
-            sentence = f"Maintenance mode of {row.name} is {'on' if self.on else 'off'} already."
-            return Declined(409, "as-it-was", sentence)
+            message = f"Maintenance mode of {row.name} is {'on' if self.on else 'off'} already."
+            return Declined(409, "as-it-was", message)
         puts = [(disk_key(row.id), replace(row, maintenance=self.on).data())]
-        for name in queries.users_of(scene, row.volume) if self.on else ():
-            vm = scene.book.vms[name]
+        for name in queries.users_of(core_state, row.volume) if self.on else ():
+            vm = core_state.cache.vms[name]
             if refusal := preconditions.check_at_rest(vm):
                 return refusal
             if vm.on:
                 puts.append((vm_key(name), replace(vm, on=False, waiting="").data()))
-        note = entries.maintenance_set(row.name, row.volume, self.on)
-        return Draft(puts=tuple(puts), notes=(note,))
+        log_entry = entries.maintenance_set(row.name, row.volume, self.on)
+        return WriteSet(puts=tuple(puts), log_entries=(log_entry,))
 
-    def answer(self, scene: Scene) -> dict[str, object]:
+    def answer(self, state: CoreState) -> dict[str, object]:
         return {"disk": self.disk, "maintenance": self.on}
 
 
-def _wanted(scene: Scene, word: str, volumes_only: bool) -> DiskRow | Declined:
-    row = queries.by_name(scene, word)
+def _wanted(state: CoreState, word: str, volumes_only: bool) -> DiskRow | Declined:
+    row = queries.by_name(state, word)
     if volumes_only:
         return (
-            row if row is not None and queries.is_csv(row) else queries.unknown_volume(scene, word)
+            row if row is not None and queries.is_csv(row) else queries.unknown_volume(state, word)
         )
-    return queries.unknown_disk(scene, word) if row is None else row
+    return queries.unknown_disk(state, word) if row is None else row
 
 
-def _moves_with_group(scene: Scene, row: DiskRow) -> Declined:
-    vm = group_disks.vm_of(scene, row)
+def _moves_with_group(state: CoreState, row: DiskRow) -> Declined:
+    vm = group_disks.vm_of(state, row)
     if vm is None:
         return busy(row)
-    sentence = (
+    message = (
         f"{row.name} belongs to group {vm.name} and is where that is: move the group"
         f" (`group move {vm.name}`), or live migrate the VM."
     )
-    return Declined(409, "use-group", sentence)
+    return Declined(409, "use-group", message)
 
 
 def not_available_storage(row: DiskRow) -> Declined:
@@ -239,13 +239,13 @@ def not_available_storage(row: DiskRow) -> Declined:
         if row.role is DiskRole.WITNESS
         else "first take away what uses it"
     )
-    sentence = f"{row.name} is not in Available Storage (5965), it is {row.role.value}: {back}."
-    return Declined(409, "not-available-storage", sentence)
+    message = f"{row.name} is not in Available Storage (5965), it is {row.role.value}: {back}."
+    return Declined(409, "not-available-storage", message)
 
 
 def busy(row: DiskRow) -> Declined:
-    sentence = (
+    message = (
         f"{row.name} is {row.state.value}: wait until it is Online"
         f"{f' ({row.reason})' if row.reason else ''}."
     )
-    return Declined(409, "disk-busy", sentence)
+    return Declined(409, "disk-busy", message)

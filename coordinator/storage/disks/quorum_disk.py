@@ -10,8 +10,8 @@ from coordinator.eventlog import entries
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries
 from coordinator.store.disk_rows import DiskRow, DiskState, disk_key
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, InternalPlan
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import InternalPlan, WriteSet
 from protocol.disks import (
     WITNESS_BYTES_MIN,
     DiskContent,
@@ -31,100 +31,102 @@ def is_folder(path: str) -> bool:
     return path.startswith(("/", "\\\\"))
 
 
-def found(scene: Scene, witness: Witness) -> Witness | Declined:
+def found(state: CoreState, witness: Witness) -> Witness | Declined:
     """`witness` with the id of its disk for a path, if it names one by name or id."""
     path = witness.path
     if witness.kind is not WitnessKind.DISK or not path.strip() or is_folder(path):
         return witness
     word = witness_disk(path) or DiskId(path)
-    row = queries.by_name(scene, word)
-    if row is None and witness_disk(path) is None and word not in queries.available(scene):
-        sentence = (
+    row = queries.by_name(state, word)
+    if row is None and witness_disk(path) is None and word not in queries.available(state):
+        message = (
             f"There is no disk {path!r} that could be a witness: name one that `disk list` shows,"
             " or the full path of a folder."
         )
-        return Declined(404, "unknown-disk", sentence)
+        return Declined(404, "unknown-disk", message)
     disk = word if row is None else row.id
-    now = None if scene.book.view is None else scene.book.view.view.votes.witness
+    now = None if state.cache.view is None else state.cache.view.view.votes.witness
     if now is not None and now.path == witness_path(disk):
         return now  # it is that one already, whatever it is called here
     name = row.name if row is not None and witness.name == NAMELESS else witness.name
     return replace(witness, name=name, path=witness_path(disk))
 
 
-def why_unfit(scene: Scene, witness: Witness) -> Declined | None:
+def why_unfit(state: CoreState, witness: Witness) -> Declined | None:
     """Why this disk cannot be the witness. What no node has reported yet is not held against it."""
     disk = witness_disk(witness.path)
     if disk is None:
         return None
     if witness.kind is not WitnessKind.DISK:
-        sentence = f"{witness.path} is a disk: a file share witness wants the path of a folder."
-        return Declined(422, "bad-witness", sentence)
-    if refusal := queries.why_elsewhere(scene, disk):
+        message = f"{witness.path} is a disk: a file share witness wants the path of a folder."
+        return Declined(422, "bad-witness", message)
+    if refusal := queries.why_elsewhere(state, disk):
         return refusal
-    row, seen = scene.book.disks.get(disk), queries.seen_by(scene, disk)
+    row, seen = state.cache.disks.get(disk), queries.seen_by(state, disk)
     name = disk if row is None else row.name
     if row is not None and row.role is DiskRole.WITNESS:
         return None
     if row is not None and (refusal := _why_used(row)):
         return refusal
-    reported = [a for a in queries.members(scene) if a.storage is not None]
+    reported = [a for a in queries.members(state) if a.storage is not None]
     if missing := sorted(a.node for a in reported if a.node not in seen):
-        sentence = (
+        message = (
             f"Disk {name} is not seen by {', '.join(missing)}: a witness must be reached by all"
             " nodes (5957)."
         )
-        return Declined(409, "disk-not-shared", sentence)
+        return Declined(409, "disk-not-shared", message)
     return next((no for s in seen.values() if (no := _why_content_unfit(name, s))), None)
 
 
 def _why_used(row: DiskRow) -> Declined | None:
     if row.role is not DiskRole.AVAILABLE:
-        sentence = (
+        message = (
             f"{row.name} is not in Available Storage (5965), it is {row.role.value}: a witness must"
             " lie on a disk of its own (5928)."
         )
-        return Declined(409, "not-available-storage", sentence)
+        return Declined(409, "not-available-storage", message)
     if row.maintenance or row.leaving or row.state in (DiskState.PENDING, DiskState.RELEASING):
-        sentence = f"{row.name} is {row.state.value}, or in maintenance mode: wait until it is not."
-        return Declined(409, "disk-busy", sentence)
+        message = f"{row.name} is {row.state.value}, or in maintenance mode: wait until it is not."
+        return Declined(409, "disk-busy", message)
     return None
 
 
 def _why_content_unfit(name: str, status: DiskStatus) -> Declined | None:
     if status.size_bytes < WITNESS_BYTES_MIN:
-        sentence = (
+        message = (
             f"Disk {name} has {status.size_bytes} bytes, and a witness needs {WITNESS_BYTES_MIN}:"
             " take a larger LUN."
         )
-        return Declined(409, "disk-too-small", sentence)
+        return Declined(409, "disk-too-small", message)
     if status.content in (DiskContent.OURS, DiskContent.FOREIGN, DiskContent.DAMAGED):
-        sentence = (
+        message = (
             f"Disk {name} holds {status.content.value}, which a witness would destroy: choose a"
             " disk that is blank."
         )
-        return Declined(409, "disk-not-blank", sentence)
+        return Declined(409, "disk-not-blank", message)
     return None
 
 
-def named(scene: Scene) -> set[DiskId]:
+def named(state: CoreState) -> set[DiskId]:
     """The disks that some configuration still in force has for its witness."""
-    views = [scene.held] if scene.held is not None else []
-    if scene.book.view is not None:
-        views.append(scene.book.view.view)
+    views = [state.held] if state.held is not None else []
+    if state.cache.view is not None:
+        views.append(state.cache.view.view)
     witnesses = (view.votes.witness for view in views)
     found = (witness_disk(witness.path) for witness in witnesses if witness is not None)
     return {disk for disk in found if disk is not None}
 
 
-def is_witness(scene: Scene, disk: DiskId) -> bool:
-    return disk in named(scene)
+def is_witness(state: CoreState, disk: DiskId) -> bool:
+    return disk in named(state)
 
 
-def puts_for(scene: Scene, witness: Witness | None) -> tuple[tuple[str, dict[str, object]], ...]:
+def puts_for(
+    state: CoreState, witness: Witness | None
+) -> tuple[tuple[str, dict[str, object]], ...]:
     """The row of a disk that becomes the witness. Its owner is told that it is in use no more."""
     disk = None if witness is None else witness_disk(witness.path)
-    row = None if disk is None else scene.book.disks.get(disk)
+    row = None if disk is None else state.cache.disks.get(disk)
     if row is None or row.role is DiskRole.WITNESS:
         return ()
     return ((disk_key(row.id), _as_witness(row).data()),)
@@ -144,26 +146,26 @@ def _as_witness(row: DiskRow) -> DiskRow:
     )
 
 
-def is_released(scene: Scene) -> bool:
+def is_released(state: CoreState) -> bool:
     """Whether no member has to do with a witness of before any more. Who releases one writes to it,
     and for that takes the disk from whoever has it.
     """
-    held, members = scene.held, queries.members(scene)
+    held, members = state.held, queries.members(state)
     if held is None or len(members) < len(held.members):
         return False
     said = [agent.witness for agent in members if agent.witness is not None]
     return not any(status.is_former or status.index < held.votes.index for status in said)
 
 
-def unsettled(scene: Scene) -> list[DiskId]:
+def unsettled(state: CoreState) -> list[DiskId]:
     """The disks whose row says something else than the votes do."""
-    wanted, rows = named(scene), scene.book.disks
+    wanted, rows = named(state), state.cache.disks
     wrong = [
         row.id
-        for row in queries.ordered(scene)
+        for row in queries.ordered(state)
         if (row.role is DiskRole.WITNESS) != (row.id in wanted)
     ]
-    return [*wrong, *(d for d in sorted(wanted) if d not in rows and queries.seen_by(scene, d))]
+    return [*wrong, *(d for d in sorted(wanted) if d not in rows and queries.seen_by(state, d))]
 
 
 @dataclass(frozen=True, slots=True)
@@ -174,19 +176,19 @@ class Settle(InternalPlan):
 
     disk: DiskId
 
-    def draft(self, scene: Scene) -> Draft | None:
-        if self.disk not in unsettled(scene):
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        if self.disk not in unsettled(core_state):
             return None
-        row = scene.book.disks.get(self.disk)
+        row = core_state.cache.disks.get(self.disk)
         if row is None:
-            status = next(iter(queries.seen_by(scene, self.disk).values()))
-            row = queries.new_row(scene, status, DiskRole.WITNESS)
-            note = entries.disk_is_witness(row.name)
-        elif row.role is DiskRole.WITNESS and is_released(scene):
+            status = next(iter(queries.seen_by(core_state, self.disk).values()))
+            row = queries.new_row(core_state, status, DiskRole.WITNESS)
+            log_entry = entries.disk_is_witness(row.name)
+        elif row.role is DiskRole.WITNESS and is_released(core_state):
             row = replace(row, role=DiskRole.AVAILABLE, epoch=Epoch(row.epoch + 1))
-            note = entries.disk_was_witness(row.name)
+            log_entry = entries.disk_was_witness(row.name)
         elif row.role is DiskRole.AVAILABLE:
-            row, note = _as_witness(row), entries.disk_is_witness(row.name)
+            row, log_entry = _as_witness(row), entries.disk_is_witness(row.name)
         else:
             return None
-        return Draft(puts=((disk_key(row.id), row.data()),), notes=(note,))
+        return WriteSet(puts=((disk_key(row.id), row.data()),), log_entries=(log_entry,))

@@ -17,9 +17,9 @@ from coordinator.storage.volumes.events import VolumeEvents
 from coordinator.store.disk_rows import DiskRow, DiskState
 from coordinator.store.group_rows import MACHINE
 from coordinator.store.rows import VIEW
-from coordinator.txn.context import Desk
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, Plan
+from coordinator.txn.context import CoreContext
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import Plan, WriteSet
 from protocol.disks import GENERATION_LAST, DiskId, DiskRole, FencedLife
 from protocol.messages import (
     DiskFenced,
@@ -58,24 +58,24 @@ ROW_PREFIXES = ("disk/", "node/", "deleted/")
 class DiskWatch:
     """What it remembers is only how often it has said what; all that counts is in the rows."""
 
-    def __init__(self, desk: Desk, tending: Tending) -> None:
-        self._desk = desk
+    def __init__(self, context: CoreContext, tending: Tending) -> None:
+        self._context = context
         self._tending = tending
-        self._events = VolumeEvents(desk)
-        self._checks = Checks(desk)
+        self._events = VolumeEvents(context)
+        self._checks = Checks(context)
         self.begin_anew()
 
     def begin_anew(self) -> None:
         """It leads no more: by the time that it leads again all of this is old."""
-        self._telling = Telling(self._desk)
-        self._removals = Removals(self._desk)
-        self._moves = MoveWatch(self._desk)
+        self._telling = Telling(self._context)
+        self._removals = Removals(self._context)
+        self._moves = MoveWatch(self._context)
         self._pace = Pace()
         self._shunned: dict[DiskId, dict[NodeName, float]] = {}
         self._new: dict[DiskId, float] = {}
         self._fencing: dict[DiskId, float] = {}
         self._stranded: dict[DiskId, float] = {}
-        self._balanced_at = self._desk.scene.now
+        self._balanced_at = self._context.state.now
         self._checks.give_up()
         self._events.begin_anew()
 
@@ -83,7 +83,7 @@ class DiskWatch:
 
     def tick(self) -> None:
         """Comes with every ping of the leader."""
-        links = {agent.link for agent in self._desk.scene.agents}
+        links = {agent.link for agent in self._context.state.agents}
         self._telling.forget_links(links)
         self._removals.forget_links(links)
         self._moves.tick(links)
@@ -94,31 +94,31 @@ class DiskWatch:
         self._events.tick()
 
     def _balance(self) -> None:
-        scene = self._desk.scene
-        if scene.now - self._balanced_at < balance.PAUSE_S:
+        state = self._context.state
+        if state.now - self._balanced_at < balance.PAUSE_S:
             return
-        if (move := balance.next_move(scene)) is not None:
-            self._balanced_at = scene.now
-            self._desk.pen.put(move)
+        if (move := balance.next_move(state)) is not None:
+            self._balanced_at = state.now
+            self._context.writer.put(move)
 
     def look(self) -> None:
-        scene = self._desk.scene
-        if scene.held is None:
+        state = self._context.state
+        if state.held is None:
             return
-        for disk in quorum_disk.unsettled(scene):
-            self._desk.pen.put(quorum_disk.Settle(disk))
-        if not (scene.book.disks or _somebody_uses(scene)):
+        for disk in quorum_disk.unsettled(state):
+            self._context.writer.put(quorum_disk.Settle(disk))
+        if not (state.cache.disks or _somebody_uses(state)):
             return
-        for row in queries.ordered(scene):
+        for row in queries.ordered(state):
             self._tend(row)
-        networks = networks_for_csv(scene)
-        for agent in queries.members(scene):
+        networks = networks_for_csv(state)
+        for agent in queries.members(state):
             self._telling.tell(agent, networks)
 
-    def written(self, plan: Plan, draft: Draft) -> None:
+    def written(self, plan: Plan, write_set: WriteSet) -> None:
         """A row that disks depend on is another one now."""
-        rows = self._desk.scene.book.disks.values()
-        keys = [*(key for key, _ in draft.puts), *draft.deletes]
+        rows = self._context.state.cache.disks.values()
+        keys = [*(key for key, _ in write_set.puts), *write_set.deletes]
         # Maintenance begins when the last VM has stopped, and a VM's own disk goes where the VM is;
         # else VMs are none of a disk's business.
         heeds_vms = any(r.maintenance or group_disks.is_private(r) for r in rows)
@@ -129,15 +129,15 @@ class DiskWatch:
         if isinstance(plan, AskCheck):
             self._checks.begin(plan.request, plan.volume)
         if isinstance(plan, fencing.TakeFenced | TakeOwned | Exempt):
-            row = queries.by_name(self._desk.scene, plan.disk)
+            row = queries.by_name(self._context.state, plan.disk)
             self._wake(NO_VOLUME if row is None else row.volume)
 
     def _wake(self, volume: VolumeName) -> None:
         """VMs that wait for the volume may have a place now."""
-        scene = self._desk.scene
-        for vm in queries.users_of(scene, volume):
-            row = scene.book.vms[vm]
-            if row.on and (not row.live or group_disks.rows_of(scene, row.spec)):
+        state = self._context.state
+        for vm in queries.users_of(state, volume):
+            row = state.cache.vms[vm]
+            if row.on and (not row.live or group_disks.rows_of(state, row.spec)):
                 self._tending.tend(row)
 
     # ---- one disk
@@ -145,10 +145,10 @@ class DiskWatch:
     def _tend(self, row: DiskRow) -> None:
         if row.role is DiskRole.WITNESS:
             return  # it has no owner; who holds it is a matter of votes
-        scene, pen = self._desk.scene, self._desk.pen
+        state, writer = self._context.state, self._context.writer
         if group_disks.is_private(row):
             self._look_for_stranded(row)
-        if lives := fencing.order_for(scene, row):
+        if lives := fencing.order_for(state, row):
             self._fence(row, lives)
         else:
             self._fencing.pop(row.id, None)
@@ -156,11 +156,11 @@ class DiskWatch:
             if not lives:
                 self._give(row)
             return
-        if not scene.in_held_view(row.owner, row.owner_incarnation):
+        if not state.in_held_view(row.owner, row.owner_incarnation):
             assert row.owner_incarnation is not None, row.id
-            pen.put(LoseOwner(row.id, row.owner_incarnation))
+            writer.put(LoseOwner(row.id, row.owner_incarnation))
             return
-        agent = scene.agents.living(row.owner, row.owner_incarnation)
+        agent = state.agents.living(row.owner, row.owner_incarnation)
         if agent is None:
             return
         self._removals.tell(agent, row)
@@ -170,46 +170,46 @@ class DiskWatch:
             case DiskState.RELEASING if row.leaving and lives:
                 pass  # what is cleared afterwards aborts nothing
             case DiskState.RELEASING:
-                head = self._desk.cluster, scene.term, agent.incarnation
+                head = self._context.cluster, state.term, agent.incarnation
                 self._say(agent, row, ReleaseDisk(*head, row.id, row.epoch, row.leaving))
             case DiskState.ONLINE if row.leaving:
-                pen.put(Release(row.id))
-            case DiskState.ONLINE if queries.must_leave(scene, row):
-                pen.put(MoveDisk(None, row.id))
-            case DiskState.ONLINE if group_disks.follows(scene, row) is not None:
-                pen.put(group_disks.Follow(row.id))
-            case DiskState.ONLINE if group_disks.is_spare(scene, row):
-                pen.put(group_disks.GiveBack(row.id))
+                writer.put(Release(row.id))
+            case DiskState.ONLINE if queries.must_leave(state, row):
+                writer.put(MoveDisk(None, row.id))
+            case DiskState.ONLINE if group_disks.follows(state, row) is not None:
+                writer.put(group_disks.Follow(row.id))
+            case DiskState.ONLINE if group_disks.is_spare(state, row):
+                writer.put(group_disks.GiveBack(row.id))
             case DiskState.ONLINE if not self._pace.has_said((agent.link, "own", row.id)):
                 # On a new link: a leader that was deposed since may have had it released.
                 self._order_owner(agent, row)
 
     def _fence(self, row: DiskRow, lives: tuple[FencedLife, ...]) -> None:
-        now = self._desk.scene.now
+        now = self._context.state.now
         since = self._fencing.setdefault(row.id, now)
-        agent = fencing.fencer(self._desk.scene, row, lives, int((now - since) / FENCER_S))
+        agent = fencing.fencer(self._context.state, row, lives, int((now - since) / FENCER_S))
         if agent is None:
             return
-        head = self._desk.cluster, self._desk.scene.term, agent.incarnation
+        head = self._context.cluster, self._context.state.term, agent.incarnation
         message = FenceDisk(*head, row.id, lives)
         if self._pace.may_say((agent.link, "fence", row.id), message, now):
-            self._desk.send(agent, message)
+            self._context.send(agent, message)
 
     def _give(self, row: DiskRow) -> None:
-        scene, now = self._desk.scene, self._desk.scene.now
+        state, now = self._context.state, self._context.state.now
         since = self._new.setdefault(row.id, now)
-        if not row.epoch and now - since < SETTLING_S and queries.awaits_grants(scene, row):
+        if not row.epoch and now - since < SETTLING_S and queries.awaits_grants(state, row):
             return
         shunned = self._shunned.get(row.id, {})
         avoid = frozenset(node for node, until in shunned.items() if until > now)
-        if queries.candidates(scene, row, avoid):
-            self._desk.pen.put(Own(row.id, avoid))
+        if queries.candidates(state, row, avoid):
+            self._context.writer.put(Own(row.id, avoid))
 
     def _look_for_stranded(self, row: DiskRow) -> None:
         """A VM whose node cannot have its disk fails there, and so it can go where that can be."""
-        now = self._desk.scene.now
+        now = self._context.state.now
         shunned = {n for n, until in self._shunned.get(row.id, {}).items() if until > now}
-        vm = group_disks.stranded(self._desk.scene, row, shunned)
+        vm = group_disks.stranded(self._context.state, row, shunned)
         if vm is None:
             self._stranded.pop(row.id, None)
         elif now - self._stranded.setdefault(row.id, now) >= STRANDED_S:
@@ -218,35 +218,35 @@ class DiskWatch:
             self._tending.fail(vm.name, MACHINE, f"{why}: {row.reason}" if row.reason else why)
 
     def _order_owner(self, agent: Agent, row: DiskRow) -> None:
-        head = self._desk.cluster, self._desk.scene.term, agent.incarnation
+        head = self._context.cluster, self._context.state.term, agent.incarnation
         message: OwnDisk | FormatDisk
         if row.format_as:
             message = FormatDisk(*head, row.id, row.epoch, row.format_as, row.overwrite)
         else:
-            mode = queries.mode_of(self._desk.scene, row)
+            mode = queries.mode_of(self._context.state, row)
             message = OwnDisk(*head, row.id, row.epoch, row.role, row.volume, mode)
         self._say(agent, row, message)
 
     def _say(self, agent: Agent, row: DiskRow, message: OwnDisk | FormatDisk | ReleaseDisk) -> None:
-        if self._pace.may_say((agent.link, "own", row.id), message, self._desk.scene.now):
-            self._desk.send(agent, message)
+        if self._pace.may_say((agent.link, "own", row.id), message, self._context.state.now):
+            self._context.send(agent, message)
 
     # ---- what agents say
 
     def told(self, agent: Agent, said: StorageReport) -> None:
-        pen = self._desk.pen
+        writer = self._context.writer
         match said:
             case DiskReport():
                 self._reported(agent, said)
             case DiskFenced(disk=disk, lives=lives, reason=reason):
                 if not reason:
-                    pen.put(fencing.TakeFenced(disk, lives), urgent=True)
+                    writer.put(fencing.TakeFenced(disk, lives), urgent=True)
             case DiskOwned(disk=disk, epoch=epoch, reason=reason):
                 self._failed(agent, disk, epoch, reason)
-                pen.put(TakeOwned(disk, agent.incarnation, epoch, reason), urgent=True)
+                writer.put(TakeOwned(disk, agent.incarnation, epoch, reason), urgent=True)
             case DiskFormatted(disk=disk, epoch=epoch, label=label, reason=reason):
                 self._failed(agent, disk, epoch, reason)
-                pen.put(TakeFormatted(disk, agent.incarnation, epoch, label, reason))
+                writer.put(TakeFormatted(disk, agent.incarnation, epoch, label, reason))
             case DiskReleased():
                 self._released(agent, said)
             case DiskLost(disk=disk, reason=reason):
@@ -271,9 +271,9 @@ class DiskWatch:
             self._wake(access.volume)
 
     def _failed(self, agent: Agent, disk: DiskId, epoch: Epoch, reason: str) -> None:
-        row = self._desk.scene.book.disks.get(disk)
+        row = self._context.state.cache.disks.get(disk)
         if reason and row is not None and row.epoch == epoch:
-            until = self._desk.scene.now + SHUNNED_S
+            until = self._context.state.now + SHUNNED_S
             self._shunned.setdefault(disk, {})[agent.node] = until
 
     def _released(self, agent: Agent, said: DiskReleased) -> None:
@@ -283,21 +283,21 @@ class DiskWatch:
         plan = TakeReleased(
             said.disk, agent.incarnation, said.epoch, said.is_clean, generation, said.reason
         )
-        self._desk.pen.put(plan, urgent=True)
+        self._context.writer.put(plan, urgent=True)
 
     def _lost(self, agent: Agent, disk: DiskId, reason: str) -> None:
         """Its own word is enough: the target has refused it. It is fenced, and owns it no more."""
-        row = self._desk.scene.book.disks.get(disk)
+        row = self._context.state.cache.disks.get(disk)
         self._drop_key(agent, disk)
         if row is None:
             return
         self._events.lost(row, agent, reason)
-        self._desk.pen.put(fencing.Banish(disk, agent.incarnation), urgent=True)
+        self._context.writer.put(fencing.Banish(disk, agent.incarnation), urgent=True)
         if row.is_served and row.owner_incarnation == agent.incarnation:
             plan = TakeReleased(disk, agent.incarnation, row.epoch, False, GENERATION_LAST, reason)
-            self._desk.pen.put(plan)
-        for vm in queries.users_of(self._desk.scene, row.volume):
-            vm_row = self._desk.scene.book.vms[vm]
+            self._context.writer.put(plan)
+        for vm in queries.users_of(self._context.state, row.volume):
+            vm_row = self._context.state.cache.vms[vm]
             if vm_row.live and vm_row.owner_incarnation == agent.incarnation:
                 self._tending.fail(vm, MACHINE, reason)
 
@@ -308,10 +308,10 @@ class DiskWatch:
             agent.storage = replace(report, disks=kept)
 
 
-def _somebody_uses(scene: Scene) -> bool:
+def _somebody_uses(state: CoreState) -> bool:
     """A node still shows a volume or a key, though no disk is clustered."""
     return any(
         agent.storage is not None
         and (agent.storage.volumes or any(status.key for status in agent.storage.disks))
-        for agent in scene.agents
+        for agent in state.agents
     )

@@ -42,8 +42,11 @@ def as_available(row: DiskRow) -> DiskRow:
     )
 
 
-def owned_at(row: DiskRow | None, life: Incarnation, epoch: Epoch) -> bool:
+def owned_at(row: DiskRow | None, incarnation: Incarnation, epoch: Epoch) -> bool:
     """`life` is the owner under this very epoch."""
     return (
-        row is not None and row.is_served and row.owner_incarnation == life and row.epoch == epoch
+        row is not None
+        and row.is_served
+        and row.owner_incarnation == incarnation
+        and row.epoch == epoch
     )

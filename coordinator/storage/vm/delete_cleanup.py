@@ -16,9 +16,9 @@ from coordinator.storage.disks.node_sync import Pace
 from coordinator.storage.disks.states import owned_at
 from coordinator.store.disk_rows import DiskRow, DiskState
 from coordinator.store.tombstones import DeletedRow, deleted_key
-from coordinator.txn.context import Desk
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, InternalPlan
+from coordinator.txn.context import CoreContext
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import InternalPlan, WriteSet
 from protocol.disks import DiskId
 from protocol.messages import FilesRemoved, RemoveFiles
 from protocol.names import Epoch, Incarnation, VmName, VmSpec
@@ -27,43 +27,43 @@ ORDERS_MAX = 32
 """So many VMs at once: the next ones follow when these are done."""
 
 
-def disks_of(scene: Scene, spec: VmSpec) -> tuple[DiskId, ...]:
+def disks_of(state: CoreState, spec: VmSpec) -> tuple[DiskId, ...]:
     """Where a VM has files, by disks: their volumes may be renamed meanwhile."""
-    rows = [queries.volume_row(scene, volume) for volume in spec.volumes]
+    rows = [queries.volume_row(state, volume) for volume in spec.volumes]
     return tuple(row.id for row in rows if row is not None and queries.has_files(row))
 
 
-def left_on(scene: Scene, disk: DiskId) -> list[DeletedRow]:
+def left_on(state: CoreState, disk: DiskId) -> list[DeletedRow]:
     """The deleted VMs that have files on the disk, by name."""
-    found = (gone for gone in scene.book.deleted.values() if disk in gone.files)
+    found = (gone for gone in state.cache.deleted.values() if disk in gone.files)
     return sorted(found, key=lambda gone: gone.name)
 
 
-def check_gone(scene: Scene, earlier: DeletedRow) -> Declined | None:
+def check_gone(state: CoreState, earlier: DeletedRow) -> Declined | None:
     """Why the name cannot be used again yet. A disk that is no volume any more keeps its files."""
-    rows = [scene.book.disks.get(disk) for disk in earlier.files]
+    rows = [state.cache.disks.get(disk) for disk in earlier.files]
     volumes = [row.volume for row in rows if row is not None and queries.has_files(row)]
     if not volumes:
         return None
-    sentence = (
+    message = (
         f"Files of an earlier VM {earlier.name!r} are still being removed from"
         f" {', '.join(volumes)}: wait until they are gone, or choose another name."
     )
-    return Declined(409, "files-remain", sentence)
+    return Declined(409, "files-remain", message)
 
 
-def check_none_left(scene: Scene, row: DiskRow) -> Declined | None:
+def check_none_left(state: CoreState, row: DiskRow) -> Declined | None:
     """Why the volume cannot be given back yet. On a disk that nobody sees nothing can be removed;
     then the files stay there.
     """
-    left = [gone.name for gone in left_on(scene, row.id)]
-    if not left or not queries.seen_by(scene, row.id):
+    left = [gone.name for gone in left_on(state, row.id)]
+    if not left or not queries.seen_by(state, row.id):
         return None
-    sentence = (
+    message = (
         f"Files of deleted VMs ({', '.join(left)}) are still being removed from {row.volume}: wait"
         " until they are gone."
     )
-    return Declined(409, "files-remain", sentence)
+    return Declined(409, "files-remain", message)
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,22 +76,22 @@ class TakeFilesRemoved(InternalPlan):
     owner: Incarnation
     epoch: Epoch
 
-    def draft(self, scene: Scene) -> Draft | None:
-        gone, row = scene.book.deleted.get(self.vm), scene.book.disks.get(self.disk)
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        gone, row = core_state.cache.deleted.get(self.vm), core_state.cache.disks.get(self.disk)
         if gone is None or gone.epoch != self.vm_epoch or self.disk not in gone.files:
             return None
         if row is None or not owned_at(row, self.owner, self.epoch):
             return None
         left = replace(gone, files=tuple(disk for disk in gone.files if disk != self.disk))
-        note = entries.files_removed(self.vm, row.volume)
-        return Draft(puts=((deleted_key(self.vm), left.data()),), notes=(note,))
+        log_entry = entries.files_removed(self.vm, row.volume)
+        return WriteSet(puts=((deleted_key(self.vm), left.data()),), log_entries=(log_entry,))
 
 
 class Removals:
     """Remembers only what it has said, and when."""
 
-    def __init__(self, desk: Desk) -> None:
-        self._desk = desk
+    def __init__(self, context: CoreContext) -> None:
+        self._context = context
         self._pace = Pace()
 
     def forget_links(self, links: set[LinkId]) -> None:
@@ -99,17 +99,17 @@ class Removals:
 
     def tell(self, owner: Agent, row: DiskRow) -> None:
         """`owner` serves the volume: it is told of every VM that has files left there."""
-        scene = self._desk.scene
+        state = self._context.state
         if row.state is not DiskState.ONLINE or not queries.has_files(row) or row.maintenance:
             return
-        head = self._desk.cluster, scene.term, owner.incarnation
-        for gone in left_on(scene, row.id)[:ORDERS_MAX]:
+        head = self._context.cluster, state.term, owner.incarnation
+        for gone in left_on(state, row.id)[:ORDERS_MAX]:
             order = RemoveFiles(*head, row.id, row.epoch, gone.name, gone.epoch)
-            if self._pace.may_say((owner.link, row.id, gone.name), order, scene.now):
-                self._desk.send(owner, order)
+            if self._pace.may_say((owner.link, row.id, gone.name), order, state.now):
+                self._context.send(owner, order)
 
     def told(self, agent: Agent, said: FilesRemoved) -> None:
         """With a reason it was not done: it is asked again."""
         if not said.reason:
             done = said.disk, said.vm, said.vm_epoch, agent.incarnation, said.epoch
-            self._desk.pen.put(TakeFilesRemoved(*done))
+            self._context.writer.put(TakeFilesRemoved(*done))

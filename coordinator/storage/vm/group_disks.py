@@ -8,13 +8,13 @@ from collections.abc import Container
 from dataclasses import dataclass, replace
 
 from coordinator.eventlog import entries
-from coordinator.eventlog.entries import Note
+from coordinator.eventlog.entries import LogEntry
 from coordinator.storage.disks import fencing, queries
 from coordinator.storage.disks.states import as_available, moved
 from coordinator.store.disk_rows import DiskRow, DiskState, disk_key
 from coordinator.store.rows import VIEW, AttemptRow, VmRow, attempt_key, vm_key
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, InternalPlan
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import InternalPlan, WriteSet
 from protocol.disks import DiskId, DiskRole, VolumeAccess
 from protocol.names import AttemptId, Decision, NodeName, VmSpec
 
@@ -23,34 +23,34 @@ def is_private(row: DiskRow) -> bool:
     return row.role is DiskRole.VM and bool(row.volume)
 
 
-def rows_of(scene: Scene, spec: VmSpec) -> list[DiskRow]:
+def rows_of(state: CoreState, spec: VmSpec) -> list[DiskRow]:
     """The disks of the VM's group."""
-    found = (queries.volume_row(scene, volume) for volume in spec.volumes)
+    found = (queries.volume_row(state, volume) for volume in spec.volumes)
     return [row for row in found if row is not None and is_private(row)]
 
 
-def vm_of(scene: Scene, row: DiskRow) -> VmRow | None:
+def vm_of(state: CoreState, row: DiskRow) -> VmRow | None:
     if not is_private(row):
         return None
-    return next((vm for vm in scene.book.vms.values() if row.volume in vm.spec.volumes), None)
+    return next((vm for vm in state.cache.vms.values() if row.volume in vm.spec.volumes), None)
 
 
-def open_attempt(scene: Scene, vm: VmRow) -> AttemptRow | None:
+def open_attempt(state: CoreState, vm: VmRow) -> AttemptRow | None:
     """The live migration that nobody has decided yet."""
-    attempt = None if vm.attempt is None else scene.book.attempts.get(vm.attempt)
+    attempt = None if vm.attempt is None else state.cache.attempts.get(vm.attempt)
     return attempt if attempt is not None and attempt.decision is Decision.OPEN else None
 
 
-def place(scene: Scene, row: DiskRow, found: list[NodeName]) -> NodeName | None:
+def place(state: CoreState, row: DiskRow, found: list[NodeName]) -> NodeName | None:
     """Which of the nodes that could own the disk is to: the VM's. None while nobody is.
 
     A disk that was handed over stays with the target until the attempt is decided. If it is
     aborted the VM's node is the source still, and so the disk goes back.
     """
-    vm = vm_of(scene, row)
+    vm = vm_of(state, row)
     if vm is None:
         return _resting(row, row.owner, found)
-    attempt = open_attempt(scene, vm)
+    attempt = open_attempt(state, vm)
     if attempt is not None and attempt.target is not None and _handed_over(row, attempt):
         return attempt.target if attempt.target in found else None
     if vm.live:
@@ -73,43 +73,43 @@ def _handed_over(row: DiskRow, attempt: AttemptRow) -> bool:
     return has_it or row.move_to == attempt.target
 
 
-def follows(scene: Scene, row: DiskRow) -> NodeName | None:
+def follows(state: CoreState, row: DiskRow) -> NodeName | None:
     """Where a disk that is online ought to go now; None if it is where it belongs."""
-    if row.state is not DiskState.ONLINE or not fencing.may_move(scene, row):
+    if row.state is not DiskState.ONLINE or not fencing.may_move(state, row):
         return None
-    found = [node for _, _, node in queries.candidates(scene, row)]
-    wanted = place(scene, row, found)
+    found = [node for _, _, node in queries.candidates(state, row)]
+    wanted = place(state, row, found)
     return None if wanted == row.owner else wanted
 
 
-def stranded(scene: Scene, row: DiskRow, shunned: Container[NodeName]) -> VmRow | None:
+def stranded(state: CoreState, row: DiskRow, shunned: Container[NodeName]) -> VmRow | None:
     """The VM that was given to a node which cannot bring its disk online."""
-    vm = vm_of(scene, row)
-    if vm is None or not (vm.live and vm.on) or open_attempt(scene, vm) is not None:
+    vm = vm_of(state, row)
+    if vm is None or not (vm.live and vm.on) or open_attempt(state, vm) is not None:
         return None
-    if scene.agents.living(vm.owner, vm.owner_incarnation) is None:
+    if state.agents.living(vm.owner, vm.owner_incarnation) is None:
         return None
     has_it = row.is_served and row.owner_incarnation == vm.owner_incarnation
-    if has_it or not fencing.may_move(scene, row):
+    if has_it or not fencing.may_move(state, row):
         return None
-    able = {node for _, _, node in queries.candidates(scene, row)}
+    able = {node for _, _, node in queries.candidates(state, row)}
     return None if vm.owner in able and vm.owner not in shunned else vm
 
 
-def is_spare(scene: Scene, row: DiskRow) -> bool:
+def is_spare(state: CoreState, row: DiskRow) -> bool:
     """Its VM was deleted, and so were the VM's files."""
     return (
         is_private(row)
         and row.state is DiskState.ONLINE
-        and vm_of(scene, row) is None
-        and not any(row.id in gone.files for gone in scene.book.deleted.values())
+        and vm_of(state, row) is None
+        and not any(row.id in gone.files for gone in state.cache.deleted.values())
     )
 
 
-def is_ready(scene: Scene, vm: VmRow) -> bool:
+def is_ready(state: CoreState, vm: VmRow) -> bool:
     """All disks of its group are online where it is to run, and mounted there."""
-    for row in rows_of(scene, vm.spec):
-        access = queries.access_of(scene.agents.living(vm.owner, vm.owner_incarnation), row.id)
+    for row in rows_of(state, vm.spec):
+        access = queries.access_of(state.agents.living(vm.owner, vm.owner_incarnation), row.id)
         here = row.state is DiskState.ONLINE and row.owner_incarnation == vm.owner_incarnation
         if not here or access is None or access.epoch != row.epoch:
             return False
@@ -118,20 +118,20 @@ def is_ready(scene: Scene, vm: VmRow) -> bool:
     return True
 
 
-def are_with(scene: Scene, vm: VmRow, attempt: AttemptRow) -> bool:
+def are_with(state: CoreState, vm: VmRow, attempt: AttemptRow) -> bool:
     """The target has all disks of the group: the VM may be given to it."""
     return all(
         row.state is DiskState.ONLINE and row.owner_incarnation == attempt.target_incarnation
-        for row in rows_of(scene, vm.spec)
+        for row in rows_of(state, vm.spec)
     )
 
 
-def way_back(scene: Scene, attempt: AttemptRow) -> str:
+def way_back(state: CoreState, attempt: AttemptRow) -> str:
     """What the record of an aborted attempt says of disks that the source has not any more."""
-    vm = scene.book.vms.get(attempt.vm)
+    vm = state.cache.vms.get(attempt.vm)
     away = [
         row.name
-        for row in ([] if vm is None else rows_of(scene, vm.spec))
+        for row in ([] if vm is None else rows_of(state, vm.spec))
         if row.state is not DiskState.ONLINE or row.owner_incarnation != attempt.source_incarnation
     ]
     if not away:
@@ -146,12 +146,14 @@ class Follow(InternalPlan):
 
     disk: DiskId
 
-    def draft(self, scene: Scene) -> Draft | None:
-        row = scene.book.disks.get(self.disk)
-        node = None if row is None else follows(scene, row)
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        row = core_state.cache.disks.get(self.disk)
+        node = None if row is None else follows(core_state, row)
         if row is None or node is None or row.owner is None:
             return None
-        return Draft(relies=(VIEW,), puts=(_leaving(row, None),), notes=(_note(row, node),))
+        return WriteSet(
+            read_set=(VIEW,), puts=(_leaving(row, None),), log_entries=(_note(row, node),)
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -160,21 +162,21 @@ class HandOver(InternalPlan):
 
     attempt: AttemptId
 
-    def draft(self, scene: Scene) -> Draft | None:
-        attempt = scene.book.attempts.get(self.attempt)
-        vm = None if attempt is None else scene.book.vms.get(attempt.vm)
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        attempt = core_state.cache.attempts.get(self.attempt)
+        vm = None if attempt is None else core_state.cache.vms.get(attempt.vm)
         if attempt is None or vm is None or attempt.decision is not Decision.OPEN:
             return None
         if not vm.live or vm.owner_incarnation != attempt.source_incarnation:
             return None
         target = attempt.target
-        going = [row for row in rows_of(scene, vm.spec) if _can_go(scene, row, attempt)]
+        going = [row for row in rows_of(core_state, vm.spec) if _can_go(core_state, row, attempt)]
         if target is None or not going:
             return None
-        return Draft(
-            relies=(VIEW, attempt_key(attempt.id), vm_key(vm.name)),
+        return WriteSet(
+            read_set=(VIEW, attempt_key(attempt.id), vm_key(vm.name)),
             puts=tuple(_leaving(row, target) for row in going),
-            notes=tuple(_note(row, target) for row in going),
+            log_entries=tuple(_note(row, target) for row in going),
         )
 
 
@@ -184,23 +186,23 @@ class GiveBack(InternalPlan):
 
     disk: DiskId
 
-    def draft(self, scene: Scene) -> Draft | None:
-        row = scene.book.disks.get(self.disk)
-        if row is None or not is_spare(scene, row):
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        row = core_state.cache.disks.get(self.disk)
+        if row is None or not is_spare(core_state, row):
             return None
         pending = moved(row, "remount")
         assert pending is not None, row.state
         back = as_available(pending)
-        note = entries.disk_left_group(row.name)
-        return Draft(puts=((disk_key(row.id), back.data()),), notes=(note,))
+        log_entry = entries.disk_left_group(row.name)
+        return WriteSet(puts=((disk_key(row.id), back.data()),), log_entries=(log_entry,))
 
 
-def _can_go(scene: Scene, row: DiskRow, attempt: AttemptRow) -> bool:
-    if row.state is not DiskState.ONLINE or not fencing.may_move(scene, row):
+def _can_go(state: CoreState, row: DiskRow, attempt: AttemptRow) -> bool:
+    if row.state is not DiskState.ONLINE or not fencing.may_move(state, row):
         return False
     if row.owner_incarnation != attempt.source_incarnation:
         return False
-    return any(node == attempt.target for _, _, node in queries.candidates(scene, row))
+    return any(node == attempt.target for _, _, node in queries.candidates(state, row))
 
 
 def _leaving(row: DiskRow, to: NodeName | None) -> tuple[str, dict[str, object]]:
@@ -209,6 +211,6 @@ def _leaving(row: DiskRow, to: NodeName | None) -> tuple[str, dict[str, object]]
     return disk_key(row.id), replace(leaving, move_to=to).data()
 
 
-def _note(row: DiskRow, node: NodeName) -> Note:
+def _note(row: DiskRow, node: NodeName) -> LogEntry:
     assert row.owner is not None, row.id
     return entries.disk_moving(row.name, row.volume, row.owner, f"it goes to node {node}")

@@ -12,9 +12,9 @@ from coordinator.storage.disks.node_sync import Pace
 from coordinator.storage.disks.states import owned_at
 from coordinator.store.disk_rows import DiskState
 from coordinator.store.move_rows import LeftRow, left_key
-from coordinator.txn.context import Desk
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, InternalPlan
+from coordinator.txn.context import CoreContext
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import InternalPlan, WriteSet
 from protocol.messages import FilesRemoved, RemoveFiles
 from protocol.names import Epoch, Incarnation, VmName, VmSpec, VolumeName
 
@@ -25,24 +25,24 @@ may still be under way.
 
 
 def puts(
-    scene: Scene, vm: VmName, epoch: Epoch, volumes: tuple[VolumeName, ...]
+    state: CoreState, vm: VmName, epoch: Epoch, volumes: tuple[VolumeName, ...]
 ) -> list[tuple[str, dict[str, Any]]]:
     """What the VM has there under epochs up to this one is to go."""
-    rows = [queries.volume_row(scene, volume) for volume in volumes]
+    rows = [queries.volume_row(state, volume) for volume in volumes]
     left = [LeftRow(row.id, vm, epoch) for row in rows if row is not None]
     return [(left_key(row.disk, row.vm), row.data()) for row in left]
 
 
-def check_none(scene: Scene, vm: VmName, spec: VmSpec) -> Declined | None:
+def check_none(state: CoreState, vm: VmName, spec: VmSpec) -> Declined | None:
     """Why nothing of a VM of this name can be put there yet."""
     for volume in spec.volumes:
-        row = queries.volume_row(scene, volume)
-        if row is not None and f"{row.id}/{vm}" in scene.book.left:
-            sentence = (
+        row = queries.volume_row(state, volume)
+        if row is not None and f"{row.id}/{vm}" in state.cache.left:
+            message = (
                 f"Files of {vm} from an earlier move are still being removed from {volume}: wait"
                 " until they are gone."
             )
-            return Declined(409, "files-remain", sentence)
+            return Declined(409, "files-remain", message)
     return None
 
 
@@ -54,15 +54,17 @@ class TakeGone(InternalPlan):
     owner: Incarnation
     epoch: Epoch
 
-    def draft(self, scene: Scene) -> Draft | None:
-        left, row = self.left, scene.book.disks.get(self.left.disk)
-        if scene.book.left.get(f"{left.disk}/{left.vm}") != left or left.gone_at is not None:
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        left, row = self.left, core_state.cache.disks.get(self.left.disk)
+        if core_state.cache.left.get(f"{left.disk}/{left.vm}") != left or left.gone_at is not None:
             return None
         if row is None or not owned_at(row, self.owner, self.epoch):
             return None
-        gone = replace(left, gone_at=scene.wall)
-        note = entries.moved_files_removed(left.vm, row.volume)
-        return Draft(puts=((left_key(left.disk, left.vm), gone.data()),), notes=(note,))
+        gone = replace(left, gone_at=core_state.wall)
+        log_entry = entries.moved_files_removed(left.vm, row.volume)
+        return WriteSet(
+            puts=((left_key(left.disk, left.vm), gone.data()),), log_entries=(log_entry,)
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,47 +73,47 @@ class ForgetLeft(InternalPlan):
 
     left: LeftRow
 
-    def draft(self, scene: Scene) -> Draft | None:
-        if scene.book.left.get(f"{self.left.disk}/{self.left.vm}") != self.left:
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        if core_state.cache.left.get(f"{self.left.disk}/{self.left.vm}") != self.left:
             return None
-        return Draft(deletes=(left_key(self.left.disk, self.left.vm),))
+        return WriteSet(deletes=(left_key(self.left.disk, self.left.vm),))
 
 
 class Leavings:
     """Remembers only what it has said, and when."""
 
-    def __init__(self, desk: Desk) -> None:
-        self._desk = desk
+    def __init__(self, context: CoreContext) -> None:
+        self._context = context
         self._pace = Pace()
 
     def forget_links(self, links: set[LinkId]) -> None:
         self._pace.keep(links)
 
     def tick(self) -> None:
-        scene = self._desk.scene
-        for left in list(scene.book.left.values()):
-            is_over = left.gone_at is not None and scene.wall - left.gone_at >= REST_S
-            if is_over or left.disk not in scene.book.disks:
-                self._desk.pen.put(ForgetLeft(left))
+        state = self._context.state
+        for left in list(state.cache.left.values()):
+            is_over = left.gone_at is not None and state.wall - left.gone_at >= REST_S
+            if is_over or left.disk not in state.cache.disks:
+                self._context.writer.put(ForgetLeft(left))
             elif left.gone_at is None:
                 self._ask(left)
 
     def _ask(self, left: LeftRow) -> None:
         """Not before the VM's node has left them."""
-        scene, row = self._desk.scene, self._desk.scene.book.disks[left.disk]
-        vm = scene.book.vms.get(left.vm)
+        state, row = self._context.state, self._context.state.cache.disks[left.disk]
+        vm = state.cache.vms.get(left.vm)
         if (vm is not None and vm.storage_moves) or row.maintenance or not queries.is_csv(row):
             return
-        owner = scene.agents.living(row.owner, row.owner_incarnation)
+        owner = state.agents.living(row.owner, row.owner_incarnation)
         if row.state is not DiskState.ONLINE or owner is None:
             return
-        head = self._desk.cluster, scene.term, owner.incarnation
+        head = self._context.cluster, state.term, owner.incarnation
         order = RemoveFiles(*head, row.id, row.epoch, left.vm, left.epoch)
-        if self._pace.may_say((owner.link, row.id, left.vm), order, scene.now):
-            self._desk.send(owner, order)
+        if self._pace.may_say((owner.link, row.id, left.vm), order, state.now):
+            self._context.send(owner, order)
 
     def told(self, agent: Agent, said: FilesRemoved) -> None:
         """With a reason it was not done: it is asked again."""
-        left = self._desk.scene.book.left.get(f"{said.disk}/{said.vm}")
+        left = self._context.state.cache.left.get(f"{said.disk}/{said.vm}")
         if left is not None and left.epoch == said.vm_epoch and not said.reason:
-            self._desk.pen.put(TakeGone(left, agent.incarnation, said.epoch))
+            self._context.writer.put(TakeGone(left, agent.incarnation, said.epoch))

@@ -8,8 +8,8 @@ from coordinator.storage.vm.move_cleanup import Leavings
 from coordinator.storage.vm.moves import AbortMove, CloseMove, OpenMove, SwitchMove, belongs
 from coordinator.store.move_rows import StorageMove
 from coordinator.store.rows import VmRow
-from coordinator.txn.context import Desk
-from coordinator.txn.state import Scene
+from coordinator.txn.context import CoreContext
+from coordinator.txn.state import CoreState
 from coordinator.txn.writer import Plan
 from protocol.messages import (
     FilesRemoved,
@@ -27,47 +27,54 @@ from protocol.names import Decision
 class MoveWatch:
     """What it remembers is only what it has said, and how far copies are."""
 
-    def __init__(self, desk: Desk) -> None:
-        self._desk = desk
+    def __init__(self, context: CoreContext) -> None:
+        self._context = context
         self._pace = Pace()
-        self._leavings = Leavings(desk)
+        self._leavings = Leavings(context)
 
     def tick(self, links: set[LinkId]) -> None:
         """Comes with every ping of the leader."""
         self._pace.keep(links)
         self._leavings.forget_links(links)
-        for vm in list(self._desk.scene.book.vms.values()):
+        for vm in list(self._context.state.cache.vms.values()):
             if vm.storage_moves:
                 self._tend(vm)
         self._leavings.tick()
 
     def written(self, plan: Plan) -> None:
         if isinstance(plan, OpenMove | SwitchMove | AbortMove):
-            vm = self._desk.scene.book.vms.get(plan.vm)
+            vm = self._context.state.cache.vms.get(plan.vm)
             if vm is not None and vm.storage_moves:
                 self._tend(vm)
 
     def _tend(self, vm: VmRow) -> None:
-        move, scene = vm.move, self._desk.scene
+        move, state = vm.move, self._context.state
         assert move is not None, vm.name
-        if move.is_open and (why := _why_not(scene, vm, move)):
-            self._desk.pen.put(AbortMove(vm.name, move.number, why))
+        if move.is_open and (why := _why_not(state, vm, move)):
+            self._context.writer.put(AbortMove(vm.name, move.number, why))
             return
-        agent = scene.agents.living(vm.owner, move.incarnation)
+        agent = state.agents.living(vm.owner, move.incarnation)
         if agent is None:
             return
-        head = self._desk.cluster, scene.term, agent.incarnation, vm.name, move.epoch, move.number
+        head = (
+            self._context.cluster,
+            state.term,
+            agent.incarnation,
+            vm.name,
+            move.epoch,
+            move.number,
+        )
         order: MoveStorage | StorageDecided
         if move.is_open:
             order = MoveStorage(*head, move.spec)
         else:
             order = StorageDecided(*head, move.decision is Decision.COMMITTED, move.spec)
-        if self._pace.may_say((agent.link, vm.name), order, scene.now):
-            self._desk.send(agent, order)
+        if self._pace.may_say((agent.link, vm.name), order, state.now):
+            self._context.send(agent, order)
 
     def told(self, agent: Agent, said: MoveReport) -> None:
-        scene, pen = self._desk.scene, self._desk.pen
-        vm = scene.book.vms.get(said.vm)
+        state, writer = self._context.state, self._context.writer
+        vm = state.cache.vms.get(said.vm)
         move = None if vm is None else vm.move
         if vm is None or vm.owner_incarnation != agent.incarnation or vm.epoch != said.epoch:
             return
@@ -78,13 +85,13 @@ class MoveWatch:
             return
         match said:
             case StorageProgress(copied_bytes=copied, total_bytes=total):
-                scene.copied[vm.name] = (said.move, copied, total)
+                state.copied[vm.name] = (said.move, copied, total)
             case StorageMirrored():
-                pen.put(SwitchMove(vm.name, said.move, agent.incarnation), urgent=True)
+                writer.put(SwitchMove(vm.name, said.move, agent.incarnation), urgent=True)
             case StorageMoveFailed(reason=reason):
-                pen.put(AbortMove(vm.name, said.move, reason), urgent=True)
+                writer.put(AbortMove(vm.name, said.move, reason), urgent=True)
             case StorageMoveEnded():
-                pen.put(CloseMove(vm.name, said.move, agent.incarnation))
+                writer.put(CloseMove(vm.name, said.move, agent.incarnation))
 
     def _undone(self, agent: Agent, vm: VmRow, said: MoveReport) -> None:
         """The store, put back from a copy, knows nothing of it: the files are where the row says,
@@ -92,20 +99,20 @@ class MoveWatch:
         """
         if isinstance(said, StorageMoveEnded):
             return
-        head = self._desk.cluster, self._desk.scene.term, agent.incarnation
+        head = self._context.cluster, self._context.state.term, agent.incarnation
         order = StorageDecided(*head, vm.name, vm.epoch, said.move, False, vm.spec)
-        if self._pace.may_say((agent.link, vm.name), order, self._desk.scene.now):
-            self._desk.send(agent, order)
+        if self._pace.may_say((agent.link, vm.name), order, self._context.state.now):
+            self._context.send(agent, order)
 
     def removed(self, agent: Agent, said: FilesRemoved) -> None:
         self._leavings.told(agent, said)
 
 
-def _why_not(scene: Scene, vm: VmRow, move: StorageMove) -> str:
+def _why_not(state: CoreState, vm: VmRow, move: StorageMove) -> str:
     """Why it cannot come to a good end; empty while it may."""
     if not belongs(vm, move):
         return f"the VM does not run on node {vm.owner} under epoch {move.epoch} any more"
-    row = queries.volume_row(scene, move.volume)
+    row = queries.volume_row(state, move.volume)
     if row is None or not queries.is_csv(row):
         return f"{move.volume} is no shared volume any more"
     return f"{move.volume} is in maintenance mode" if row.maintenance else ""

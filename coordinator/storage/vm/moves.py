@@ -9,7 +9,7 @@ from typing import Any
 
 from coordinator import preconditions
 from coordinator.eventlog import entries
-from coordinator.eventlog.entries import Note
+from coordinator.eventlog.entries import LogEntry
 from coordinator.events import RequestId
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries
@@ -17,8 +17,8 @@ from coordinator.storage.vm import files, move_cleanup, requirements
 from coordinator.store.disk_rows import DiskRow, disk_key
 from coordinator.store.move_rows import StorageMove
 from coordinator.store.rows import VIEW, VmRow, vm_key
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, InternalPlan, RequestPlan
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
 from protocol.names import Decision, Incarnation, Outcome, VmName, VmSpec, VolumeName
 from protocol.units import exact_size
 
@@ -34,9 +34,9 @@ def moved_spec(spec: VmSpec, volume: VolumeName) -> VmSpec:
     return replace(spec, disks=there, home=volume if spec.home else spec.home)
 
 
-def movers_to(scene: Scene, volume: VolumeName) -> tuple[VmName, ...]:
+def movers_to(state: CoreState, volume: VolumeName) -> tuple[VmName, ...]:
     """The VMs whose files are on their way to the volume."""
-    found = (vm for vm in scene.book.vms.values() if vm.move is not None and vm.storage_moves)
+    found = (vm for vm in state.cache.vms.values() if vm.move is not None and vm.storage_moves)
     return tuple(sorted(vm.name for vm in found if vm.move and vm.move.volume == volume))
 
 
@@ -48,62 +48,62 @@ class OpenMove(RequestPlan):
     vm: VmName
     volume: str
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        vm = scene.book.vms.get(self.vm)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = core_state.cache.vms.get(self.vm)
         if vm is None:
-            return preconditions.unknown_vm(scene, self.vm)
-        if refusal := requirements.check_source(scene, vm):
+            return preconditions.unknown_vm(core_state, self.vm)
+        if refusal := requirements.check_source(core_state, vm):
             return refusal
-        row = queries.by_name(scene, self.volume)
+        row = queries.by_name(core_state, self.volume)
         if row is None or not queries.is_csv(row):
-            return queries.unknown_volume(scene, self.volume)
-        sources = requirements.rows_for(scene, vm.spec)
+            return queries.unknown_volume(core_state, self.volume)
+        sources = requirements.rows_for(core_state, vm.spec)
         if not sources or not all(source and queries.is_csv(source) for source in sources):
-            sentence = f"VM {vm.name} has no files on shared volumes that could be moved."
-            return Declined(409, "no-files", sentence)
+            message = f"VM {vm.name} has no files on shared volumes that could be moved."
+            return Declined(409, "no-files", message)
         if row.volume in vm.spec.volumes:
-            sentence = f"VM {vm.name} has its files on {row.volume} already: name another volume."
-            return Declined(409, "same-volume", sentence)
+            message = f"VM {vm.name} has its files on {row.volume} already: name another volume."
+            return Declined(409, "same-volume", message)
         spec = moved_spec(vm.spec, row.volume)
-        if refusal := _check_target(scene, vm, row, spec):
+        if refusal := _check_target(core_state, vm, row, spec):
             return refusal
         assert vm.owner_incarnation is not None, vm.name
         number = 1 if vm.move is None else vm.move.number + 1
         move = StorageMove(
-            number, row.volume, spec, vm.epoch, vm.owner_incarnation, asked_at=scene.wall
+            number, row.volume, spec, vm.epoch, vm.owner_incarnation, asked_at=core_state.wall
         )
-        note = entries.storage_moving(vm.name, vm.owner, vm.spec.volumes, row.volume)
-        return Draft(
-            relies=(VIEW, disk_key(row.id)),
+        log_entry = entries.storage_moving(vm.name, vm.owner, vm.spec.volumes, row.volume)
+        return WriteSet(
+            read_set=(VIEW, disk_key(row.id)),
             puts=((vm_key(vm.name), replace(vm, move=move).data()),),
-            notes=(note,),
+            log_entries=(log_entry,),
         )
 
-    def answer(self, scene: Scene) -> dict[str, object]:
-        vm = scene.book.vms.get(self.vm)
+    def answer(self, state: CoreState) -> dict[str, object]:
+        vm = state.cache.vms.get(self.vm)
         return {"vm": self.vm, "move": 0 if vm is None or vm.move is None else vm.move.number}
 
 
-def _check_target(scene: Scene, vm: VmRow, row: DiskRow, spec: VmSpec) -> Declined | None:
-    if why := requirements.why_waits(scene, spec):
-        sentence = f"VM {vm.name} cannot have its files on {row.volume} now: {why}."
-        return Declined(409, "volume-offline", sentence)
+def _check_target(state: CoreState, vm: VmRow, row: DiskRow, spec: VmSpec) -> Declined | None:
+    if why := requirements.why_waits(state, spec):
+        message = f"VM {vm.name} cannot have its files on {row.volume} now: {why}."
+        return Declined(409, "volume-offline", message)
     refusal = (
-        files.check_reached(scene, vm.owner, spec)
-        or files.check_volumes(scene, vm.name, spec, start=False)
-        or move_cleanup.check_none(scene, vm.name, spec)
+        files.check_reached(state, vm.owner, spec)
+        or files.check_volumes(state, vm.name, spec, start=False)
+        or move_cleanup.check_none(state, vm.name, spec)
     )
     if refusal is not None:
         return refusal
     wanted = sum(disk.size_bytes for disk in spec.disks) + ROUND_BYTES * (1 + len(spec.disks))
-    owner = None if row.owner is None else scene.agents.at(row.owner)
+    owner = None if row.owner is None else state.agents.at(row.owner)
     access = queries.access_of(owner, row.id)
     if access is not None and access.size_bytes and access.free_bytes < wanted:
-        sentence = (
+        message = (
             f"{row.volume} has {exact_size(access.free_bytes)} free and VM {vm.name} needs"
             f" {exact_size(wanted)}: choose another volume or make room."
         )
-        return Declined(409, "no-space", sentence)
+        return Declined(409, "no-space", message)
     return None
 
 
@@ -115,26 +115,26 @@ class SwitchMove(InternalPlan):
     number: int
     incarnation: Incarnation
 
-    def draft(self, scene: Scene) -> Draft | None:
-        vm = scene.book.vms.get(self.vm)
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        vm = core_state.cache.vms.get(self.vm)
         move = open_move(vm, self.number)
         if vm is None or move is None or not belongs(vm, move):
             return None
-        row = queries.volume_row(scene, move.volume)
+        row = queries.volume_row(core_state, move.volume)
         if self.incarnation != move.incarnation or row is None or not queries.is_csv(row):
             return None
         decided = replace(
-            move, decision=Decision.COMMITTED, outcome=Outcome.COMPLETED, decided_at=scene.wall
+            move, decision=Decision.COMMITTED, outcome=Outcome.COMPLETED, decided_at=core_state.wall
         )
         switched = replace(vm, spec=move.spec, move=decided)
-        note = entries.storage_moved(vm.name, vm.owner, vm.spec.volumes, move.volume)
-        return Draft(
-            relies=(VIEW, disk_key(row.id)),
+        log_entry = entries.storage_moved(vm.name, vm.owner, vm.spec.volumes, move.volume)
+        return WriteSet(
+            read_set=(VIEW, disk_key(row.id)),
             puts=(
                 (vm_key(vm.name), switched.data()),
-                *move_cleanup.puts(scene, vm.name, move.epoch, vm.spec.volumes),
+                *move_cleanup.puts(core_state, vm.name, move.epoch, vm.spec.volumes),
             ),
-            notes=(note,),
+            log_entries=(log_entry,),
         )
 
 
@@ -148,24 +148,24 @@ class AbortMove(RequestPlan):
     cancelled: bool = False
     request: RequestId | None = None
 
-    def draft(self, scene: Scene) -> Draft | Declined | None:
-        vm = scene.book.vms.get(self.vm)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined | None:
+        vm = core_state.cache.vms.get(self.vm)
         move = None if vm is None else open_move(vm, self.number)
         if vm is None or move is None:
-            return None if self.request is None else self._too_late(scene, vm)
-        row, puts, notes = _aborted(scene, vm, move, self.reason, self.cancelled)
+            return None if self.request is None else self._too_late(core_state, vm)
+        row, puts, log_entries = _aborted(core_state, vm, move, self.reason, self.cancelled)
         if not belongs(vm, move):
-            row = replace(row, move=row.move and replace(row.move, ended_at=scene.wall))
-        return Draft(puts=((vm_key(vm.name), row.data()), *puts), notes=tuple(notes))
+            row = replace(row, move=row.move and replace(row.move, ended_at=core_state.wall))
+        return WriteSet(puts=((vm_key(vm.name), row.data()), *puts), log_entries=tuple(log_entries))
 
-    def _too_late(self, scene: Scene, vm: VmRow | None) -> Declined:
+    def _too_late(self, state: CoreState, vm: VmRow | None) -> Declined:
         if vm is None:
-            return preconditions.unknown_vm(scene, self.vm)
-        sentence = f"The files of VM {self.vm} are not being moved: there is nothing to cancel."
-        return Declined(409, "no-move", sentence)
+            return preconditions.unknown_vm(state, self.vm)
+        message = f"The files of VM {self.vm} are not being moved: there is nothing to cancel."
+        return Declined(409, "no-move", message)
 
-    def answer(self, scene: Scene) -> dict[str, object]:
-        vm = scene.book.vms.get(self.vm)
+    def answer(self, state: CoreState) -> dict[str, object]:
+        vm = state.cache.vms.get(self.vm)
         return {"vm": self.vm, "move": 0 if vm is None or vm.move is None else vm.move.number}
 
 
@@ -177,15 +177,15 @@ class CloseMove(InternalPlan):
     number: int
     incarnation: Incarnation
 
-    def draft(self, scene: Scene) -> Draft | None:
-        vm = scene.book.vms.get(self.vm)
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        vm = core_state.cache.vms.get(self.vm)
         move = None if vm is None else vm.move
         if vm is None or move is None or move.number != self.number or move.is_closed:
             return None
         if move.is_open or move.incarnation != self.incarnation:
             return None
-        closed = replace(vm, move=replace(move, ended_at=scene.wall))
-        return Draft(puts=((vm_key(vm.name), closed.data()),))
+        closed = replace(vm, move=replace(move, ended_at=core_state.wall))
+        return WriteSet(puts=((vm_key(vm.name), closed.data()),))
 
 
 def open_move(vm: VmRow | None, number: int | None) -> StorageMove | None:
@@ -200,30 +200,30 @@ def belongs(vm: VmRow, move: StorageMove) -> bool:
     return vm.live and (vm.owner_incarnation, vm.epoch) == (move.incarnation, move.epoch)
 
 
-def cut_short(scene: Scene, vm: VmRow) -> tuple[VmRow, Puts, list[Note]]:
+def cut_short(state: CoreState, vm: VmRow) -> tuple[VmRow, Puts, list[LogEntry]]:
     """`vm` is taken from its owner: a move that is open stays undone, and none goes on."""
     move = vm.move
     if move is None or move.is_closed:
         return vm, [], []
-    row, puts, notes = vm, Puts(), list[Note]()
+    row, puts, log_entries = vm, Puts(), list[LogEntry]()
     if move.is_open:
         reason = f"the VM does not run on node {vm.owner} any more"
-        row, puts, notes = _aborted(scene, vm, move, reason, cancelled=False)
+        row, puts, log_entries = _aborted(state, vm, move, reason, cancelled=False)
     assert row.move is not None, vm.name
-    return replace(row, move=replace(row.move, ended_at=scene.wall)), puts, notes
+    return replace(row, move=replace(row.move, ended_at=state.wall)), puts, log_entries
 
 
 def _aborted(
-    scene: Scene, vm: VmRow, move: StorageMove, reason: str, cancelled: bool
-) -> tuple[VmRow, Puts, list[Note]]:
+    state: CoreState, vm: VmRow, move: StorageMove, reason: str, cancelled: bool
+) -> tuple[VmRow, Puts, list[LogEntry]]:
     decided = replace(
         move,
         decision=Decision.ABORTED,
         outcome=Outcome.CANCELLED if cancelled else Outcome.FAILED,
         reason=reason,
-        decided_at=scene.wall,
+        decided_at=state.wall,
     )
     word = entries.storage_move_cancelled if cancelled else entries.storage_move_failed
-    note = word(vm.name, vm.owner, move.volume, reason)
-    puts = move_cleanup.puts(scene, vm.name, move.epoch, move.spec.volumes)
-    return replace(vm, move=decided), puts, [note]
+    log_entry = word(vm.name, vm.owner, move.volume, reason)
+    puts = move_cleanup.puts(state, vm.name, move.epoch, move.spec.volumes)
+    return replace(vm, move=decided), puts, [log_entry]

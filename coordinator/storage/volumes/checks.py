@@ -7,9 +7,9 @@ from coordinator.events import RequestId
 from coordinator.requests import Accepted, Declined, Unknown
 from coordinator.storage.disks import queries
 from coordinator.store.disk_rows import DiskRow, DiskState
-from coordinator.txn.context import Desk
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, RequestPlan
+from coordinator.txn.context import CoreContext
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import RequestPlan, WriteSet
 from protocol.disks import DiskId
 from protocol.messages import CheckVolume, VolumeChecked
 from protocol.names import Epoch, Incarnation
@@ -34,45 +34,45 @@ class AskCheck(RequestPlan):
     request: RequestId
     volume: str
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        row = queries.by_name(scene, self.volume)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        row = queries.by_name(core_state, self.volume)
         if row is None or not queries.is_csv(row):
-            return queries.unknown_volume(scene, self.volume)
-        if _checker(scene, row) is None:
-            sentence = f"Nobody serves {row.volume}, who could check it: wait until it is Online."
-            return Declined(409, "volume-offline", sentence)
-        return Draft()
+            return queries.unknown_volume(core_state, self.volume)
+        if _checker(core_state, row) is None:
+            message = f"Nobody serves {row.volume}, who could check it: wait until it is Online."
+            return Declined(409, "volume-offline", message)
+        return WriteSet()
 
 
-def _checker(scene: Scene, row: DiskRow) -> Agent | None:
+def _checker(state: CoreState, row: DiskRow) -> Agent | None:
     if row.state is not DiskState.ONLINE:
         return None
-    return scene.agents.living(row.owner, row.owner_incarnation)
+    return state.agents.living(row.owner, row.owner_incarnation)
 
 
 class Checks:
     """Nothing is written: who asked is answered, or told to ask again."""
 
-    def __init__(self, desk: Desk) -> None:
-        self._desk = desk
+    def __init__(self, context: CoreContext) -> None:
+        self._context = context
         self._asked: dict[int, _Asked] = {}
         self._last = 0
 
     def begin(self, request: RequestId, volume: str) -> None:
         """The check was let through: its owner is asked."""
-        scene = self._desk.scene
-        row = queries.by_name(scene, volume)
-        agent = None if row is None else _checker(scene, row)
+        state = self._context.state
+        row = queries.by_name(state, volume)
+        agent = None if row is None else _checker(state, row)
         if row is None or agent is None:
-            self._desk.answer(request, Unknown(f"Nobody serves {volume} any more: ask again."))
+            self._context.answer(request, Unknown(f"Nobody serves {volume} any more: ask again."))
             return
         self._last += 1
-        until = scene.now + CHECK_MAX_S
+        until = state.now + CHECK_MAX_S
         self._asked[self._last] = _Asked(
             request, row.volume, row.id, agent.incarnation, row.epoch, until
         )
-        head = self._desk.cluster, scene.term, agent.incarnation
-        self._desk.send(agent, CheckVolume(*head, row.id, row.epoch, self._last))
+        head = self._context.cluster, state.term, agent.incarnation
+        self._context.send(agent, CheckVolume(*head, row.id, row.epoch, self._last))
 
     def checked(self, said: VolumeChecked) -> None:
         asked = self._asked.get(said.check)
@@ -82,7 +82,7 @@ class Checks:
         del self._asked[said.check]
         if said.reason:
             refusal = Declined(409, "not-checked", f"{asked.volume} was not checked: {said.reason}")
-            self._desk.answer(asked.request, refusal)
+            self._context.answer(asked.request, refusal)
             return
         body = {
             "volume": asked.volume,
@@ -91,17 +91,19 @@ class Checks:
             "sound": not said.findings,
             "findings": list(said.findings),
         }
-        self._desk.answer(asked.request, Accepted(body))
+        self._context.answer(asked.request, Accepted(body))
 
     def tick(self) -> None:
-        now = self._desk.scene.now
+        now = self._context.state.now
         for check, asked in list(self._asked.items()):
             if now >= asked.until:
                 del self._asked[check]
-                sentence = f"The owner of {asked.volume} has not answered: ask again."
-                self._desk.answer(asked.request, Unknown(sentence))
+                message = f"The owner of {asked.volume} has not answered: ask again."
+                self._context.answer(asked.request, Unknown(message))
 
     def give_up(self) -> None:
         for asked in self._asked.values():
-            self._desk.answer(asked.request, Unknown("The coordinator stopped leading: ask again."))
+            self._context.answer(
+                asked.request, Unknown("The coordinator stopped leading: ask again.")
+            )
         self._asked.clear()

@@ -4,12 +4,12 @@ from collections.abc import Iterator
 
 from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
-from coordinator.eventlog.entries import Note
+from coordinator.eventlog.entries import LogEntry
 from coordinator.storage.disks import queries
 from coordinator.storage.volumes.settings import volumes_root
 from coordinator.store.disk_rows import DiskRow
-from coordinator.txn.context import Desk, Tell
-from coordinator.txn.state import Scene
+from coordinator.txn.context import CoreContext, LogEvents
+from coordinator.txn.state import CoreState
 from protocol.disks import DiskContent, DiskId, FolderTrouble, VolumeAccess, VolumeMode
 from protocol.messages import RequestRefused
 from protocol.names import Incarnation, VolumeName
@@ -22,8 +22,8 @@ MISSING_AFTER_S = 3.0
 class VolumeEvents:
     """Remembers what was told of each node and disk; what is as it ought to be is as if told."""
 
-    def __init__(self, desk: Desk) -> None:
-        self._desk = desk
+    def __init__(self, context: CoreContext) -> None:
+        self._context = context
         self.begin_anew()
 
     def begin_anew(self) -> None:
@@ -34,38 +34,38 @@ class VolumeEvents:
     def lost(self, row: DiskRow, agent: Agent, reason: str) -> None:
         """1038, at once."""
         if self._is_new(agent.incarnation, "lost", row.id):
-            note = entries.reservation_lost(row.name, agent.node, reason)
-            self._desk.pen.put(Tell((note,)))
+            log_entry = entries.reservation_lost(row.name, agent.node, reason)
+            self._context.writer.put(LogEvents((log_entry,)))
 
     def refused(self, agent: Agent, said: RequestRefused) -> None:
         """9076, once for each stay of a VM on a node."""
         if self._is_new(agent.incarnation, f"refused {said.epoch}", said.vm):
-            note = entries.request_refused(said.vm, agent.node, said.epoch, said.deed)
-            self._desk.pen.put(Tell((note,)))
+            log_entry = entries.request_refused(said.vm, agent.node, said.epoch, said.deed)
+            self._context.writer.put(LogEvents((log_entry,)))
 
     def tick(self) -> None:
-        scene = self._desk.scene
-        notes: list[Note] = []
-        for agent in queries.members(scene):
+        state = self._context.state
+        log_entries: list[LogEntry] = []
+        for agent in queries.members(state):
             if agent.storage is None:
                 continue
-            notes += self._of_folder(scene, agent)
-            for row in queries.ordered(scene):
-                notes += self._of_disk(agent, row)
+            log_entries += self._of_folder(state, agent)
+            for row in queries.ordered(state):
+                log_entries += self._of_disk(agent, row)
                 if queries.is_csv(row):
-                    notes += self._of_volume(scene, agent, row)
-        for first in range(0, len(notes), NOTES_MAX):
-            self._desk.pen.put(Tell(tuple(notes[first : first + NOTES_MAX])))
+                    log_entries += self._of_volume(state, agent, row)
+        for first in range(0, len(log_entries), NOTES_MAX):
+            self._context.writer.put(LogEvents(tuple(log_entries[first : first + NOTES_MAX])))
 
-    def _is_new(self, life: Incarnation, what: str, about: str) -> bool:
-        key = (life, what, about)
+    def _is_new(self, incarnation: Incarnation, what: str, about: str) -> bool:
+        key = (incarnation, what, about)
         if key in self._told:
             return False
         self._told.add(key)
         return True
 
-    def _of_folder(self, scene: Scene, agent: Agent) -> Iterator[Note]:
-        report, root = agent.storage, volumes_root(scene.book.cluster)
+    def _of_folder(self, state: CoreState, agent: Agent) -> Iterator[LogEntry]:
+        report, root = agent.storage, volumes_root(state.cache.cluster)
         if report is None or report.trouble is FolderTrouble.NONE:
             return
         if not self._is_new(agent.incarnation, report.trouble.name, root):
@@ -74,9 +74,9 @@ class VolumeEvents:
         told = entries.root_failed if failed else entries.root_renamed
         yield told(root, agent.node, report.trouble_text)
 
-    def _of_disk(self, agent: Agent, row: DiskRow) -> Iterator[Note]:
+    def _of_disk(self, agent: Agent, row: DiskRow) -> Iterator[LogEntry]:
         """1034 once a disk has been missing for a while, 1035 for content that is broken."""
-        key, now = (agent.incarnation, row.id), self._desk.scene.now
+        key, now = (agent.incarnation, row.id), self._context.state.now
         status = queries.status_of(agent, row.id)
         if status is not None:
             self._missing.pop(key, None)
@@ -89,7 +89,7 @@ class VolumeEvents:
         if now - since >= MISSING_AFTER_S and self._is_new(agent.incarnation, "missing", row.id):
             yield entries.disk_missing(row.name, agent.node)
 
-    def _of_volume(self, scene: Scene, agent: Agent, row: DiskRow) -> Iterator[Note]:
+    def _of_volume(self, state: CoreState, agent: Agent, row: DiskRow) -> Iterator[LogEntry]:
         """5120, 5121, 5142 and that it is direct again; not for what an operator has set."""
         status = queries.access_of(agent, row.id)
         if status is None:
@@ -99,15 +99,17 @@ class VolumeEvents:
         if status.access is before:
             return
         self._access[key] = status.access
-        wanted = queries.mode_of(scene, row) in (VolumeMode.REDIRECTED, VolumeMode.MAINTENANCE)
-        note = None if wanted else _note(row.volume, agent, status.access, status.reason, before)
-        if note is not None:
-            yield note
+        wanted = queries.mode_of(state, row) in (VolumeMode.REDIRECTED, VolumeMode.MAINTENANCE)
+        log_entry = (
+            None if wanted else _note(row.volume, agent, status.access, status.reason, before)
+        )
+        if log_entry is not None:
+            yield log_entry
 
 
 def _note(
     volume: VolumeName, agent: Agent, now: VolumeAccess, reason: str, before: VolumeAccess
-) -> Note | None:
+) -> LogEntry | None:
     match now:
         case VolumeAccess.QUEUED:
             return entries.volume_paused(volume, agent.node, reason)

@@ -5,38 +5,38 @@ from dataclasses import replace
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries
 from coordinator.store.disk_rows import DiskRow, DiskState
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from protocol.names import VmSpec
 
 
-def proposed(scene: Scene, spec: VmSpec) -> VmSpec | Declined:
+def proposed(state: CoreState, spec: VmSpec) -> VmSpec | Declined:
     """`spec` with its files on the volume that has the most room; as it is where one is named, or
     the cluster has none.
     """
     if spec.volumes:
         return spec
-    rows = [row for row in queries.ordered(scene) if queries.is_csv(row)]
+    rows = [row for row in queries.ordered(state) if queries.is_csv(row)]
     if not rows:
         return _without(spec)
     needed = sum(disk.size_bytes for disk in spec.disks)
-    found = [(free_bytes(scene, row), -row.number, row.volume) for row in rows]
+    found = [(free_bytes(state, row), -row.number, row.volume) for row in rows]
     free, _, volume = max(found)
     if free < max(needed, 1):
         names = ", ".join(row.volume for row in rows)
-        sentence = (
+        message = (
             f"None of {names} is online with {needed} bytes free for the VM's files: wait, make"
             " room, name a volume, or keep the VM off shared storage (local)."
         )
-        return Declined(409, "no-volume", sentence)
+        return Declined(409, "no-volume", message)
     there = tuple(replace(disk, volume=volume) for disk in spec.disks)
     return replace(spec, home=volume, disks=there)
 
 
-def free_bytes(scene: Scene, row: DiskRow) -> int:
+def free_bytes(state: CoreState, row: DiskRow) -> int:
     """As its owner has it; nothing where a VM could not be made now."""
     if row.state is not DiskState.ONLINE or row.maintenance:
         return 0
-    access = queries.access_of(scene.agents.living(row.owner, row.owner_incarnation), row.id)
+    access = queries.access_of(state.agents.living(row.owner, row.owner_incarnation), row.id)
     if access is None or access.epoch != row.epoch or access.is_read_only:
         return 0
     return access.free_bytes
@@ -45,8 +45,8 @@ def free_bytes(scene: Scene, row: DiskRow) -> int:
 def _without(spec: VmSpec) -> VmSpec | Declined:
     if not spec.disks:
         return spec
-    sentence = (
+    message = (
         "A virtual disk is a file on a shared volume, and the cluster has none: add one first"
         " (`csv add`)."
     )
-    return Declined(422, "disk-without-volume", sentence)
+    return Declined(422, "disk-without-volume", message)

@@ -12,8 +12,8 @@ from coordinator.storage.vm import delete_cleanup, moves
 from coordinator.storage.volumes.settings import FOLDER, PROPER, csv_enabled
 from coordinator.store.disk_rows import DiskRow, DiskState, disk_key
 from coordinator.store.rows import CLUSTER
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, RequestPlan
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import RequestPlan, WriteSet
 from protocol.disks import DiskContent, DiskRole
 from protocol.names import VolumeName
 
@@ -33,94 +33,96 @@ class AddVolume(RequestPlan):
     disk: str
     force: bool = False
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        if not csv_enabled(scene.book.cluster):
-            sentence = "Cluster Shared Volumes are not enabled: enable them first (`csv enable`)."
-            return Declined(409, "csv-disabled", sentence)
-        row = queries.by_name(scene, self.disk)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        if not csv_enabled(core_state.cache.cluster):
+            message = "Cluster Shared Volumes are not enabled: enable them first (`csv enable`)."
+            return Declined(409, "csv-disabled", message)
+        row = queries.by_name(core_state, self.disk)
         if row is None:
-            return queries.unknown_disk(scene, self.disk)
+            return queries.unknown_disk(core_state, self.disk)
         if row.role is not DiskRole.AVAILABLE:
             return not_available_storage(row)
         if row.state is not DiskState.ONLINE or row.owner is None or row.maintenance:
             return busy(row)
-        refusal = unfit(scene, row, self.force)
+        refusal = unfit(core_state, row, self.force)
         if refusal is not None:
             return refusal
         pending = moved(row, "remount")
         assert pending is not None, row.state
-        content = content_of(scene, row)
+        content = content_of(core_state, row)
         formats = self.force or content in (DiskContent.BLANK, DiskContent.WITNESS)
-        volume = free_name(scene)
+        volume = free_name(core_state)
         row = replace(
             pending,
             role=DiskRole.CSV,
             volume=volume,
-            format_as=new_label(scene, row) if formats else "",
+            format_as=new_label(core_state, row) if formats else "",
             overwrite=self.force,
             reason="",
         )
-        note = entries.volume_added(row.name, volume)
-        return Draft(relies=(CLUSTER,), puts=((disk_key(row.id), row.data()),), notes=(note,))
+        log_entry = entries.volume_added(row.name, volume)
+        return WriteSet(
+            read_set=(CLUSTER,), puts=((disk_key(row.id), row.data()),), log_entries=(log_entry,)
+        )
 
-    def answer(self, scene: Scene) -> dict[str, object]:
-        row = queries.by_name(scene, self.disk)
+    def answer(self, state: CoreState) -> dict[str, object]:
+        row = queries.by_name(state, self.disk)
         return {"disk": self.disk, "volume": "" if row is None else row.volume}
 
 
-def content_of(scene: Scene, row: DiskRow) -> DiskContent:
+def content_of(state: CoreState, row: DiskRow) -> DiskContent:
     """What the disk's owner found on it."""
-    status = None if row.owner is None else queries.seen_by(scene, row.id).get(row.owner)
+    status = None if row.owner is None else queries.seen_by(state, row.id).get(row.owner)
     return DiskContent.UNKNOWN if status is None else status.content
 
 
-def new_label(scene: Scene, row: DiskRow) -> str:
+def new_label(state: CoreState, row: DiskRow) -> str:
     """Of a volume that is to be made on the disk: no other has it, nor had."""
-    cluster = scene.book.cluster
+    cluster = state.cache.cluster
     return f"{'' if cluster is None else cluster.id}.{row.number}.{row.epoch}"
 
 
-def unfit(scene: Scene, row: DiskRow, force: bool) -> Declined | None:
+def unfit(state: CoreState, row: DiskRow, force: bool) -> Declined | None:
     """Why the disk cannot carry a volume of ours."""
     if row.size_bytes < SIZE_MIN_BYTES:
-        sentence = (
+        message = (
             f"{row.name} has {row.size_bytes} bytes, and a volume needs {SIZE_MIN_BYTES}: take a"
             " larger LUN (5964)."
         )
-        return Declined(409, "disk-too-small", sentence)
-    content = content_of(scene, row)
+        return Declined(409, "disk-too-small", message)
+    content = content_of(state, row)
     if content is DiskContent.UNKNOWN:
-        sentence = f"Nobody has read {row.name} yet: wait a moment and ask again."
-        return Declined(409, "disk-unread", sentence)
+        message = f"Nobody has read {row.name} yet: wait a moment and ask again."
+        return Declined(409, "disk-unread", message)
     if content in (DiskContent.FOREIGN, DiskContent.DAMAGED) and not force:
-        sentence = (
+        message = (
             f"{row.name} holds {content.value} (5964): what is there would be lost. Say --force"
             " to `csv add` to format it all the same."
         )
-        return Declined(409, "disk-not-blank", sentence)
+        return Declined(409, "disk-not-blank", message)
     return None
 
 
-def free_name(scene: Scene) -> VolumeName:
+def free_name(state: CoreState) -> VolumeName:
     """The next number behind all that there are."""
-    taken = {row.volume.lower() for row in scene.book.disks.values()}
+    taken = {row.volume.lower() for row in state.cache.disks.values()}
     number = next(n for n in range(1, len(taken) + 2) if f"volume{n}" not in taken)
     return VolumeName(f"Volume{number}")
 
 
-def _volume(scene: Scene, word: str) -> DiskRow | Declined:
-    row = queries.by_name(scene, word)
-    return row if row is not None and queries.is_csv(row) else queries.unknown_volume(scene, word)
+def _volume(state: CoreState, word: str) -> DiskRow | Declined:
+    row = queries.by_name(state, word)
+    return row if row is not None and queries.is_csv(row) else queries.unknown_volume(state, word)
 
 
-def _used(scene: Scene, row: DiskRow) -> Declined | None:
-    users = *queries.users_of(scene, row.volume), *moves.movers_to(scene, row.volume)
+def _used(state: CoreState, row: DiskRow) -> Declined | None:
+    users = *queries.users_of(state, row.volume), *moves.movers_to(state, row.volume)
     if not users:
         return None
-    sentence = (
+    message = (
         f"{row.volume} has files of {', '.join(users)} (5947): move or delete these VMs first."
     )
-    return Declined(409, "volume-in-use", sentence)
+    return Declined(409, "volume-in-use", message)
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,19 +132,19 @@ class RemoveVolume(RequestPlan):
     request: RequestId
     volume: str
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        row = _volume(scene, self.volume)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        row = _volume(core_state, self.volume)
         if isinstance(row, Declined):
             return row
-        if refusal := _used(scene, row) or delete_cleanup.check_none_left(scene, row):
+        if refusal := _used(core_state, row) or delete_cleanup.check_none_left(core_state, row):
             return refusal
         if row.state in (DiskState.PENDING, DiskState.RELEASING):
             return busy(row)
-        note = entries.volume_removed(row.name, row.volume)
+        log_entry = entries.volume_removed(row.name, row.volume)
         back = as_available(moved(row, "remount") or row)
-        return Draft(puts=((disk_key(row.id), back.data()),), notes=(note,))
+        return WriteSet(puts=((disk_key(row.id), back.data()),), log_entries=(log_entry,))
 
-    def answer(self, scene: Scene) -> dict[str, object]:
+    def answer(self, state: CoreState) -> dict[str, object]:
         return {"volume": self.volume}
 
 
@@ -154,26 +156,26 @@ class RenameVolume(RequestPlan):
     volume: str
     name: str
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        row = _volume(scene, self.volume)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        row = _volume(core_state, self.volume)
         if isinstance(row, Declined):
             return row
         if not FOLDER.fullmatch(self.name):
-            sentence = f"{self.name[:80]!r} is no name for a volume: {PROPER}"
-            return Declined(422, "bad-name", sentence)
-        others = {r.volume.lower() for r in scene.book.disks.values() if r.id != row.id}
+            message = f"{self.name[:80]!r} is no name for a volume: {PROPER}"
+            return Declined(422, "bad-name", message)
+        others = {r.volume.lower() for r in core_state.cache.disks.values() if r.id != row.id}
         if self.name.lower() in others or self.name == row.volume:
-            sentence = f"A volume {self.name!r} exists already: choose another name."
-            return Declined(409, "volume-exists", sentence)
-        if refusal := _used(scene, row):
+            message = f"A volume {self.name!r} exists already: choose another name."
+            return Declined(409, "volume-exists", message)
+        if refusal := _used(core_state, row):
             return refusal
         if row.state in (DiskState.PENDING, DiskState.RELEASING):
             return busy(row)
-        note = entries.volume_renamed(row.name, row.volume, VolumeName(self.name))
+        log_entry = entries.volume_renamed(row.name, row.volume, VolumeName(self.name))
         renamed = replace(moved(row, "remount") or row, volume=VolumeName(self.name))
-        return Draft(puts=((disk_key(row.id), renamed.data()),), notes=(note,))
+        return WriteSet(puts=((disk_key(row.id), renamed.data()),), log_entries=(log_entry,))
 
-    def answer(self, scene: Scene) -> dict[str, object]:
+    def answer(self, state: CoreState) -> dict[str, object]:
         return {"volume": self.name}
 
 
@@ -185,16 +187,16 @@ class SetRedirected(RequestPlan):
     volume: str
     on: bool
 
-    def draft(self, scene: Scene) -> Draft | Declined:
-        row = _volume(scene, self.volume)
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        row = _volume(core_state, self.volume)
         if isinstance(row, Declined):
             return row
         if row.redirected == self.on:
-            sentence = f"Redirected access of {row.volume} is {'on' if self.on else 'off'} already."
-            return Declined(409, "as-it-was", sentence)
-        note = entries.redirection_set(row.name, row.volume, self.on)
+            message = f"Redirected access of {row.volume} is {'on' if self.on else 'off'} already."
+            return Declined(409, "as-it-was", message)
+        log_entry = entries.redirection_set(row.name, row.volume, self.on)
         changed = replace(row, redirected=self.on)
-        return Draft(puts=((disk_key(row.id), changed.data()),), notes=(note,))
+        return WriteSet(puts=((disk_key(row.id), changed.data()),), log_entries=(log_entry,))
 
-    def answer(self, scene: Scene) -> dict[str, object]:
+    def answer(self, state: CoreState) -> dict[str, object]:
         return {"volume": self.volume, "redirected": self.on}

@@ -3,7 +3,7 @@
 import re
 
 from coordinator.requests import Declined
-from coordinator.store.cache import Book
+from coordinator.store.cache import StoreCache
 from coordinator.store.rows import ClusterRow
 from protocol.disks import SHARED_VOLUMES_ROOT, VOLUME_CHARS_MAX
 
@@ -15,30 +15,30 @@ PROPER = (
 )
 
 
-def checked_property(book: Book, name: str, wish: object) -> str | Declined:
+def checked_property(cache: StoreCache, name: str, wish: object) -> str | Declined:
     """What EnableSharedVolumes or SharedVolumesRoot is to be, or why it cannot be that."""
-    kept = {} if book.cluster is None else dict(book.cluster.properties)
+    kept = {} if cache.cluster is None else dict(cache.cluster.properties)
     if name == "EnableSharedVolumes":
         if str(wish).lower() in (ENABLED.lower(), "1", "true"):
             return ENABLED
         if kept.get(name) == ENABLED:
-            sentence = (
+            message = (
                 "Cluster Shared Volumes are enabled once for a cluster and cannot be disabled"
                 " (5947): move the volumes back to Available Storage instead."
             )
-            return Declined(409, "cannot-disable", sentence)
-        sentence = f"EnableSharedVolumes can be set to {ENABLED}, not to {wish!r}."
-        return Declined(422, "out-of-range", sentence)
+            return Declined(409, "cannot-disable", message)
+        message = f"EnableSharedVolumes can be set to {ENABLED}, not to {wish!r}."
+        return Declined(422, "out-of-range", message)
     root = str(wish)
     if root in (".", "..") or not FOLDER.fullmatch(root):
-        sentence = f"{root[:80]!r} is no name for the root of the volumes: {PROPER}"
-        return Declined(422, "bad-name", sentence)
-    if users := sorted(vm.name for vm in book.vms.values() if vm.spec.volumes):
-        sentence = (
+        message = f"{root[:80]!r} is no name for the root of the volumes: {PROPER}"
+        return Declined(422, "bad-name", message)
+    if users := sorted(vm.name for vm in cache.vms.values() if vm.spec.volumes):
+        message = (
             f"The root of the volumes is in the paths of {', '.join(users)}: rename it before VMs"
             " have files there."
         )
-        return Declined(409, "volume-in-use", sentence)
+        return Declined(409, "volume-in-use", message)
     return root
 
 

@@ -122,7 +122,7 @@ class EtcdStore:
         row = await self._first(SECRET_KEY, {"bytes": secrets.token_bytes(SECRET_BYTES)})
         return bytes(row["bytes"])
 
-    async def claim(self, lab: str, name: str, life: str) -> None:
+    async def claim(self, lab: str, name: str, incarnation: str) -> None:
         """Refuse a prefix, or a name below it, that is another's, before anything is touched.
 
         `life` tells this coordinator from others of its name: two clusters that are called the same
@@ -134,8 +134,8 @@ class EtcdStore:
                 f"the prefix {self._root[:-1]!r} of this etcd belongs to {owner['lab']!r} and"
                 f" not to {lab!r}: give this cluster a prefix of its own with --cluster-prefix"
             )
-        known = await self._first(f"coordinator/{name}", {"life": life})
-        if known["life"] != life:
+        known = await self._first(f"coordinator/{name}", {"life": incarnation})
+        if known["life"] != incarnation:
             raise Refused(
                 f"another coordinator is called {name!r} below the prefix {self._root[:-1]!r}: give"
                 " this one another --leader-name, or its cluster another --cluster-prefix"

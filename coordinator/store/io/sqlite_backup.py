@@ -32,24 +32,24 @@ def backup(state_dir: Path, to: Path) -> Contents:
         raise Refused(f"there is no store {path}: name the state folder of a coordinator")
     if to.exists():
         raise Refused(f"{to} exists already: name a new file for the backup")
-    draft = to.with_name(f".{to.name}.new")
+    write_set = to.with_name(f".{to.name}.new")
     try:
         file, log = _at_one_moment(path)
-        _write(draft, file)
-        _write(Path(f"{draft}-wal"), log)
-        found = check_store(draft)
+        _write(write_set, file)
+        _write(Path(f"{write_set}-wal"), log)
+        found = check_store(write_set)
         if found is None:
             raise Refused(f"the store {path} is still empty: there is nothing to keep")
-        with closing(sqlite3.connect(draft, isolation_level=None)) as db:
+        with closing(sqlite3.connect(write_set, isolation_level=None)) as db:
             db.execute("PRAGMA journal_mode = DELETE")  # the log's content goes into the file
-        _sync(draft)
-        draft.rename(to)
+        _sync(write_set)
+        write_set.rename(to)
         _sync(to.parent)
     except OSError as exc:
         raise StoreError(f"the backup {to} cannot be written: {exc.strerror}") from exc
     finally:
         for name in (*SIDES, "-shm"):
-            Path(f"{draft}{name}").unlink(missing_ok=True)
+            Path(f"{write_set}{name}").unlink(missing_ok=True)
     return found
 
 
@@ -68,17 +68,17 @@ def restore(state_dir: Path, source: Path, *, force: bool = False) -> Contents:
     with claimed(path):
         if not force:
             _check_replaceable(path, source, kept)
-        draft = path.with_name(f"{path.name}.new")
+        write_set = path.with_name(f"{path.name}.new")
         try:
-            _write(draft, source.read_bytes())
-            _sync(draft)
+            _write(write_set, source.read_bytes())
+            _sync(write_set)
             for name in (*SIDES, "-shm"):
                 old = Path(f"{path}{name}")
                 if old.exists() and old.stat().st_size:
                     old.replace(f"{path}.replaced{name}")
                 else:
                     old.unlink(missing_ok=True)
-            draft.rename(path)
+            write_set.rename(path)
             _sync(path.parent)
         except OSError as exc:
             raise StoreError(f"the store {path} cannot be written: {exc.strerror}") from exc

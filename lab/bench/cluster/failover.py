@@ -31,7 +31,7 @@ from lab.deploy.supervisor import kill_node, restart_node
 from lab.errors import LabError
 from lab.home import Home
 from lab.polling import until
-from lab.recording.worker_probe import Witness, all_workers
+from lab.recording.worker_probe import WorkerProbe, all_workers
 from protocol.io.clock import boottime
 from protocol.names import QuorumMode, Timing
 
@@ -167,7 +167,7 @@ async def _victim(cluster: Cluster, case: Case) -> str:
 
 
 @contextlib.contextmanager
-def seen(cluster: Cluster) -> Iterator[dict[str, list[Witness]]]:
+def seen(cluster: Cluster) -> Iterator[dict[str, list[WorkerProbe]]]:
     """The workers of all VMs, whose memory stays readable for as long as the context lasts."""
     found = all_workers(cluster.lab)
     try:
@@ -205,7 +205,7 @@ def why_wrong(vm: str, node: str, before: Sequence[Worker], after: Sequence[Work
     return ""
 
 
-def _began_s(witnesses: Sequence[Witness]) -> float:
+def _began_s(witnesses: Sequence[WorkerProbe]) -> float:
     return min((w.changed_s for w in witnesses if w.runs), default=NAN)
 
 

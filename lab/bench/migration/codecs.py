@@ -33,7 +33,7 @@ from lab.bench.migration.page_path import (
     spread,
     verify,
 )
-from protocol.migration_options import Compress, Travel
+from protocol.migration_options import Compress, MigrationOptions
 from protocol.names import PAGE_BYTES, Fill
 
 WIRE_BYTES_PER_S = 118_000_000
@@ -42,7 +42,7 @@ MEMORY_BYTES_MAX = 256 << 20
 
 LATER_ROUNDS = 3
 CHANGED_BYTES = 64
-PLAIN = Travel(rate_bytes_per_s=WIRE_BYTES_PER_S)
+PLAIN = MigrationOptions(rate_bytes_per_s=WIRE_BYTES_PER_S)
 
 
 @dataclass(slots=True)
@@ -50,7 +50,7 @@ class Result:
     """A way of travel on one kind of memory; `shares` of the pages' bytes were on the wire."""
 
     name: str
-    travel: Travel
+    travel: MigrationOptions
     seconds: list[float] = field(default_factory=list)
     faster: list[float] = field(default_factory=list)
     cpu_s_per_gib: list[float] = field(default_factory=list)
@@ -60,12 +60,12 @@ class Result:
         self.faster.append(first.seconds[-1] / self.seconds[-1])
 
 
-def _ways(*others: tuple[str, Travel]) -> list[Result]:
+def _ways(*others: tuple[str, MigrationOptions]) -> list[Result]:
     return [Result("as they are", PLAIN), *(Result(name, travel) for name, travel in others)]
 
 
-def _travel(compress: Compress, level: int = 1, delta_bytes: int = 0) -> Travel:
-    return Travel(
+def _travel(compress: Compress, level: int = 1, delta_bytes: int = 0) -> MigrationOptions:
+    return MigrationOptions(
         compress=compress,
         level=level,
         delta_bytes=delta_bytes,
@@ -120,7 +120,7 @@ def _measure_whole(result: Result, source: VmMemory, target: VmMemory) -> None:
     result.cpu_s_per_gib.append(cpu_s * GIB / source.memory_bytes)
 
 
-def _sender(travel: Travel, socks: Socks, memory: VmMemory) -> PageSender:
+def _sender(travel: MigrationOptions, socks: Socks, memory: VmMemory) -> PageSender:
     encoders = encoders_for(travel, memory.pages)
     return PageSender(socks, memory, ATTEMPT, checked=travel.checked, encoders=encoders)
 
@@ -137,7 +137,9 @@ def _receiver(socks: Socks, memory: VmMemory, arrivals: "queue.Queue[object]") -
     )
 
 
-def _send(travel: Travel, socks: Socks, memory: VmMemory, runs: Runs, guest: VmMemory) -> None:
+def _send(
+    travel: MigrationOptions, socks: Socks, memory: VmMemory, runs: Runs, guest: VmMemory
+) -> None:
     _sender(travel, socks, memory).send_round(
         0,
         runs,

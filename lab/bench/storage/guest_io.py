@@ -23,7 +23,7 @@ from lab.deploy.supervisor import kill_node, restart_node
 from lab.errors import LabError
 from lab.home import Home
 from lab.polling import until
-from lab.recording.worker_probe import Witness, workers
+from lab.recording.worker_probe import WorkerProbe, workers
 from lab.topology.topology import Topology, parse_topology
 from protocol.io.clock import boottime
 from protocol.names import QuorumMode, Timing
@@ -223,9 +223,9 @@ async def _is_served(cluster: Cluster) -> bool:
 
 
 @contextlib.contextmanager
-def guest_of(cluster: Cluster, vm: str) -> Iterator[Witness]:
+def guest_of(cluster: Cluster, vm: str) -> Iterator[WorkerProbe]:
     """The one copy of a VM that runs; its memory is read for as long as the context lasts."""
-    found: list[Witness] = workers(cluster.lab, vm)
+    found: list[WorkerProbe] = workers(cluster.lab, vm)
     try:
         if len(found) != 1:
             raise LabError(f"{vm} has {len(found)} workers where one is measured")

@@ -26,6 +26,7 @@ from lab.chaos.storage.evidence import EntryFound, Findings, Owned, judged
 from lab.chaos.storage.watch import Watch
 from lab.cluster import until
 from lab.errors import LabError
+from lab.polling import until
 from lab.scenarios.expectations import Verdict
 from lab.scenarios.live.faults import LiveFaults
 from lab.topology.topology import Topology, parse_topology

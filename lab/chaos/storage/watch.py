@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from cli.errors import ShellError
 from lab.cluster import Cluster
 from lab.process.procfs import stat
-from lab.recording.worker_probe import Witness, all_workers
+from lab.recording.worker_probe import WorkerProbe, all_workers
 
 LOOK_EVERY_S = 0.1
 
@@ -25,7 +25,7 @@ class Watch:
     lives: dict[str, list[tuple[float, str]]] = field(default_factory=dict)
     """Of each node, and when each was first seen on the wall clock."""
 
-    _open: dict[tuple[str, int], Witness] = field(default_factory=dict)
+    _open: dict[tuple[str, int], WorkerProbe] = field(default_factory=dict)
 
     def look(self) -> None:
         """Shared memory stays readable when its worker is dead: what it last counted is seen."""

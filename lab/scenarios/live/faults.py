@@ -43,8 +43,8 @@ SCRIPTS_COORDINATOR = "c1"
 class LiveFaults:
     """Hurts one lab, and heals it. Every fault is seen to have taken effect."""
 
-    def __init__(self, cluster: Cluster, patience_s: float) -> None:
-        self.cluster, self._patience_s = cluster, patience_s
+    def __init__(self, cluster: Cluster, timeout_s: float) -> None:
+        self.cluster, self._timeout_s = cluster, timeout_s
         self._hurt = ""
         """The coordinator that was killed or frozen last."""
 
@@ -137,10 +137,10 @@ class LiveFaults:
 
     async def _follow_rival(self) -> None:
         """Another one leads as soon as the store's lease of the one that was hurt is over."""
-        found = await led_by(self.cluster.lab, self._patience_s)
+        found = await led_by(self.cluster.lab, self._timeout_s)
         if found.name == self._hurt:
             raise LabError(f"{found.name} still leads: pause or kill it before a takeover")
-        self.cluster.api = Client(found.ready["api"], patience_s=self.cluster.api.patience_s)
+        self.cluster.api = Client(found.ready["api"], patience_s=self.cluster.api.timeout_s)
 
     async def _kill_guest(self, vm: str) -> None:
         killed = []

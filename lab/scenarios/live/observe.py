@@ -55,7 +55,7 @@ class Looks:
                 for one in copies:
                     one.close()
 
-    def _keep(self, one: worker_probe.Witness) -> None:
+    def _keep(self, one: worker_probe.WorkerProbe) -> None:
         """Its worker says itself when it began to run, and when it stopped or was last alive."""
         copy, control = str(one.process.pid), one.control
         changed_s, beat_s = one.changed_s - self._began_s, one.beat_s - self._began_s
@@ -124,14 +124,14 @@ def progress_of(attempt: Mapping[str, Any]) -> dict[str, float]:
     return {"round": float(len(rounds)), "sent": sent / max(1, pages)}
 
 
-def makes_steps(one: worker_probe.Witness) -> bool:
+def makes_steps(one: worker_probe.WorkerProbe) -> bool:
     """It runs, and its process was not stopped or frozen while it did."""
     now = stat(one.process.pid)
     is_stopped = now is None or now.state in "Tt" or is_frozen(one.process.pid)
     return one.runs and not is_stopped
 
 
-def check_one_runs(vm: str, copies: Sequence[worker_probe.Witness]) -> None:
+def check_one_runs(vm: str, copies: Sequence[worker_probe.WorkerProbe]) -> None:
     """No two made steps at one time: LabError if each has, since the other began, and goes on."""
     running = []
     for one in copies:

@@ -262,7 +262,7 @@ class Story:
     def _heard(self, response: Response) -> None:
         """Operators say aloud what was refused."""
         if not isinstance(response, Accepted):
-            self._say(f"refused: {response.sentence}")
+            self._say(f"refused: {response.message}")
 
     def _kill_guest(self, vm: VmName) -> None:
         for machine in self.cluster.machines.values():

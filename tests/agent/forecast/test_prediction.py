@@ -8,7 +8,7 @@ from agent.forecast.prediction import Sample, predict
 from agent.policies import BUILT_IN, Another, Decision, Policy, Seen
 from protocol.errors import Refused
 from protocol.messages import Forecast, Savings, Spread, WayAhead
-from protocol.migration_options import AS_USUAL, Compress, Marking, Travel
+from protocol.migration_options import AS_USUAL, Compress, Marking, MigrationOptions
 from protocol.names import PAGE_BYTES
 from tests.agent.forecast.writers import SAMPLED_S, Random, windows
 
@@ -38,7 +38,7 @@ def foretold(
     marking: Marking = Marking.ROUND,
     rounds_max: int = 10,
 ) -> Forecast:
-    travel = Travel(marking=marking, downtime_s=0.28)  # and 20 ms to resume
+    travel = MigrationOptions(marking=marking, downtime_s=0.28)  # and 20 ms to resume
     seen = Seen((), PAGES, travel, rounds_max=rounds_max, bound_rounds=30)
     return predict(sample(rate_bytes_per_s), ways or way(), policy, BUILT_IN.find(policy), seen)
 
@@ -108,7 +108,7 @@ def test_after_post_copy_the_pages_that_are_left_do_not_count_as_blackout() -> N
 
 
 def test_zero_pages_and_compression_shorten_it() -> None:
-    seen = Seen((), PAGES, Travel(compress=Compress.ZSTD))
+    seen = Seen((), PAGES, MigrationOptions(compress=Compress.ZSTD))
     policy = BUILT_IN.find("2008r2")
 
     plain = predict(sample(MB), way(), "2008r2", policy, Seen((), PAGES))
@@ -122,7 +122,9 @@ def with_savings(**spreads: Spread | None) -> WayAhead:
     return replace(way(), savings=Savings(**{**known, **spreads}))  # type: ignore[arg-type]
 
 
-def by_2008r2(ways: WayAhead, rate_mb_per_s: int = 1, travel: Travel = AS_USUAL) -> Forecast:
+def by_2008r2(
+    ways: WayAhead, rate_mb_per_s: int = 1, travel: MigrationOptions = AS_USUAL
+) -> Forecast:
     policy, seen = BUILT_IN.find("2008r2"), Seen((), PAGES, travel)
     return predict(sample(rate_mb_per_s * MB), ways, "2008r2", policy, seen)
 
@@ -139,7 +141,10 @@ def test_pages_that_the_target_has_do_not_travel_in_the_first_round() -> None:
 
 
 def test_deltas_shrink_every_round_but_the_first() -> None:
-    known, travel = with_savings(delta_share=Spread(0.1, 0.08, 1.0)), Travel(marking=Marking.ROUND)
+    known, travel = (
+        with_savings(delta_share=Spread(0.1, 0.08, 1.0)),
+        MigrationOptions(marking=Marking.ROUND),
+    )
 
     plain, told = by_2008r2(way(), 200, travel), by_2008r2(known, 200, travel)
 
@@ -153,7 +158,7 @@ def test_deltas_shrink_every_round_but_the_first() -> None:
 def test_packing_is_as_good_as_it_was_rather_than_as_a_few_pages_say() -> None:
     known = with_savings(packed_share=Spread(0.25, 0.2, 0.3))
 
-    told = by_2008r2(known, travel=Travel(compress=Compress.ZSTD))
+    told = by_2008r2(known, travel=MigrationOptions(compress=Compress.ZSTD))
 
     assert told.wire_bytes.likely == pytest.approx(0.25 * PAGES * PAGE_BYTES, rel=0.05)
     assert told.wire_bytes.least < 0.21 * PAGES * PAGE_BYTES
@@ -180,7 +185,7 @@ def test_bounds_hold_with_savings_too() -> None:
 
 
 def test_compressing_too_slowly_for_the_wire_is_reckoned_with() -> None:
-    seen = Seen((), PAGES, Travel(compress=Compress.ZSTD))
+    seen = Seen((), PAGES, MigrationOptions(compress=Compress.ZSTD))
     slow = sample(MB, packed_share=0.5, packed_bytes_per_s=20.0 * MB)
 
     told = predict(slow, way(), "2008r2", BUILT_IN.find("2008r2"), seen)
@@ -189,7 +194,7 @@ def test_compressing_too_slowly_for_the_wire_is_reckoned_with() -> None:
 
 
 def test_a_rate_limit_counts() -> None:
-    seen = Seen((), PAGES, Travel(rate_bytes_per_s=50 * MB))
+    seen = Seen((), PAGES, MigrationOptions(rate_bytes_per_s=50 * MB))
 
     told = predict(sample(MB), way(), "2008r2", BUILT_IN.find("2008r2"), seen)
 

@@ -8,12 +8,12 @@ from agent.guests.checksummed_blocks import RECORD, unsealed
 from agent.guests.database import Database
 from agent.guests.disk_guest import DiskBroken
 from protocol.names import Workload
-from protocol.workload import LOG_PLACES
+from protocol.workload import LOG_BLOCKS
 from tests.agent.guests.disk_model import ModelDisk, settled
 
 WORK = Workload("database")
 TABLE = 12
-DISK_BYTES = (LOG_PLACES + TABLE) * 4096
+DISK_BYTES = (LOG_BLOCKS + TABLE) * 4096
 
 
 def booted(disk: ModelDisk, seed: int = 9) -> tuple[Guest, Pages]:
@@ -41,7 +41,7 @@ def test_a_database_reads_what_it_wrote() -> None:
         disk.serve(memory, 3)
 
     assert guest.steps > 300
-    assert disk.writes > LOG_PLACES
+    assert disk.writes > LOG_BLOCKS
 
 
 @given(
@@ -83,7 +83,7 @@ def test_an_old_page_on_the_disk_is_seen() -> None:
         disk.serve(memory)
     guest.step(0)
     for page in range(TABLE):
-        start = (LOG_PLACES + page) * 4096
+        start = (LOG_BLOCKS + page) * 4096
         disk.content[start : start + 4096] = bytes(4096)
 
     with pytest.raises(DiskBroken, match=r"has version 0, and version \d+ was acknowledged"):
@@ -94,7 +94,7 @@ def test_an_old_page_on_the_disk_is_seen() -> None:
 
 def test_a_torn_page_that_the_log_does_not_have_is_no_page_to_go_on_with() -> None:
     disk = ModelDisk(DISK_BYTES)
-    disk.content[(LOG_PLACES + 3) * 4096] = 1
+    disk.content[(LOG_BLOCKS + 3) * 4096] = 1
 
     with pytest.raises(DiskBroken, match="Page 3 of the database is torn"):
         booted(disk)

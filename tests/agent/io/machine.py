@@ -19,7 +19,7 @@ from agent.vm.io.control_block import LeasePage
 from agent.vm.io.files import Storage
 from agent.vm.io.fork_server import WarmParent
 from agent.vm.io.registry import Vms
-from protocol.migration_options import Travel
+from protocol.migration_options import MigrationOptions
 from protocol.names import (
     AttemptId,
     ClusterId,
@@ -167,7 +167,7 @@ def reserve_order(spec: VmSpec = WAVE, attempt: AttemptId = A, epoch: Epoch = E)
 
 def connect_order(there: Machine, attempt: AttemptId = A, epoch: Epoch = E) -> Connect:
     return Connect(
-        CLUSTER, attempt, VM, epoch, HERE, there.member, (LAN,), TOKEN, Travel(streams=2)
+        CLUSTER, attempt, VM, epoch, HERE, there.member, (LAN,), TOKEN, MigrationOptions(streams=2)
     )
 
 

@@ -10,7 +10,7 @@ from typing import TypeVar
 
 import pytest
 
-from agent.actions import Action, Tell
+from agent.actions import Action, SendToCoordinator
 from agent.config import AgentConfig
 from agent.io.driver import Driver
 from agent.io.state_dir import StateFolder
@@ -267,7 +267,7 @@ class Broken(Driver):
     def _perform(self, wanted: Sequence[Action]) -> None:
         for action in wanted:
             match action:
-                case Tell(VmStarted()):
+                case SendToCoordinator(VmStarted()):
                     raise AssertionError("a promise was broken")
         super()._perform(wanted)
 

@@ -1,4 +1,4 @@
-from agent.actions import CloseLink, NodeRecord, Note, Persist, ReadWitness, Rejoin, SetLease
+from agent.actions import CloseLink, Log, NodeRecord, Persist, ReadWitness, Rejoin, SetLease
 from agent.events import LinkUp, Tick
 from agent.membership.authority import silence_max_s
 from protocol.messages import Arbitrate, Evicted, Hello, Ping, ViewAcked, Welcome
@@ -19,7 +19,7 @@ def test_a_leader_that_is_silent_for_too_long_is_hung_up_on() -> None:
 
     assert core.wake_at() == 12.0 + SILENCE
     note, close = core.handle(Tick(), 12.0 + SILENCE)
-    assert isinstance(note, Note)
+    assert isinstance(note, Log)
     assert close == CloseLink("The leader of term 7 was silent for 6 s.")
     assert [*core.handle(Tick(), 90.0)] == [], "once for each link"
 
@@ -102,7 +102,7 @@ def test_what_another_life_was_asked_is_not_done() -> None:
 
     (note,) = told(core, arbitrate(number=2))
 
-    assert isinstance(note, Note)
+    assert isinstance(note, Log)
     assert core.wake_at() == float("inf")
 
 
@@ -117,7 +117,7 @@ def test_an_evicted_node_forgets_its_cluster_and_ends_its_guests() -> None:
 
     assert kept == Persist(NodeRecord(outlast_s=OUTLAST))
     assert lease == SetLease(0.0)
-    assert isinstance(note, Note)
+    assert isinstance(note, Log)
     assert rejoin == Rejoin("Node a was evicted from cluster c1.")
 
 
@@ -145,7 +145,7 @@ def test_an_eviction_by_an_older_leader_or_of_another_life_is_not_obeyed() -> No
     core = living("a", ABC)
 
     (note,) = told(core, evicted(core_life=2))
-    assert isinstance(note, Note)
+    assert isinstance(note, Log)
     _, close = told(core, evicted(term=Term(6)))
     assert isinstance(close, CloseLink)
     assert core.record.cluster == CLUSTER

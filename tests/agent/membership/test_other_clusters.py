@@ -5,7 +5,7 @@ from hypothesis import strategies as st
 
 from agent.actions import CloseLink, NodeRecord, Rejoin, SetLease
 from agent.core import AgentCore
-from agent.events import LinkUp, Tick, Told
+from agent.events import LinkUp, MessageReceived, Tick
 from protocol.messages import Evicted, Hello, Welcome
 from protocol.names import ClusterId, Term, Timing
 from tests.agent.ground import CLUSTER, TERM, TIMING, agent, config, life
@@ -56,7 +56,7 @@ def test_wherever_it_goes_it_promises_nothing_while_an_earlier_promise_lasts(
     for number, (cluster, delay_s, stays_s) in enumerate(stays, start=1):
         core = AgentCore(config("a"), record, life("a", number), now)
         timing = Timing(delay_s=delay_s)
-        core.handle(Told(Welcome(cluster, TERM, life("a", number), timing)), now)
+        core.handle(MessageReceived(Welcome(cluster, TERM, life("a", number), timing)), now)
         may_promise_s = core.views.waits_until_s
         assert may_promise_s >= promised_until_s
 
@@ -64,6 +64,6 @@ def test_wherever_it_goes_it_promises_nothing_while_an_earlier_promise_lasts(
         core.handle(Tick(), now)
         if now >= may_promise_s:
             promised_until_s = now + timing.outlast_s
-        core.handle(Told(Evicted(cluster, TERM, life("a", number))), now)
+        core.handle(MessageReceived(Evicted(cluster, TERM, life("a", number))), now)
         record = core.record
         assert record.cluster is None

@@ -3,7 +3,7 @@ from dataclasses import replace
 import pytest
 
 from agent import actions
-from agent.actions import SayToPeer, SetHolds
+from agent.actions import SendToPeer, SetHolds
 from agent.core import AgentCore
 from agent.events import (
     Connected,
@@ -167,7 +167,7 @@ def test_a_source_is_awaited_from_the_stop_decision_and_tells_its_target_before_
 
     first, *_, last = core.handle(PeerSaid(A1, RoundReceived(A1, 0, 64)), 0.0)
 
-    assert first == SayToPeer(A1, StopDecided(A1))
+    assert first == SendToPeer(A1, StopDecided(A1))
     assert isinstance(last, SetHolds)
     assert core.attempts.are_awaited
 

@@ -104,7 +104,7 @@ class World:
                 record = RoundRecord(number, 2, 0, 4096, 0.1, 0)
                 self.happen(name, events.LastPagesSent(A, record, b"d", 0.0))
                 self.cross(TARGET, events.RoundLanded(A, number, 2))
-            case actions.SayToPeer(_, message):
+            case actions.SendToPeer(_, message):
                 self.cross(other(name), events.PeerSaid(A, message))
             case actions.DigestMemory():
                 self.happen(name, events.MemoryDigested(A, b"d", 0.0))
@@ -112,7 +112,7 @@ class World:
                 self.happen(name, events.StorageDone(A))
             case actions.CloseAttempt():
                 self.lose_connection()
-            case actions.Tell(message):
+            case actions.SendToCoordinator(message):
                 self.words += self.is_armed
                 if self.words == self.unheard_at:
                     self.lose_link(name)
@@ -155,7 +155,7 @@ class World:
 
     def tell(self, name: str, message: messages.ToAgent) -> None:
         self.told.add(type(message).__name__)
-        self.happen(name, events.Told(message))
+        self.happen(name, events.MessageReceived(message))
 
     def welcome(self, name: str) -> None:
         self.tell(name, messages.Welcome(CLUSTER, TERM, life(name), TIMING))
@@ -322,10 +322,10 @@ def test_a_node_that_never_heard_of_the_attempt_confirms_its_abort() -> None:
         CLUSTER, TERM, life(SOURCE), AttemptId(2), VM, Epoch(3), Decision.ABORTED, "no answer"
     )
 
-    (hold, tell) = fresh.cores[SOURCE].handle(events.Told(again), 2.0)
+    (hold, tell) = fresh.cores[SOURCE].handle(events.MessageReceived(again), 2.0)
 
     assert hold == actions.SetHolds(VM, Epoch(3), Hold.NONE)
-    assert isinstance(tell, actions.Tell)
+    assert isinstance(tell, actions.SendToCoordinator)
     said = world.ended[SOURCE]
     head = (said.cluster, said.term, said.incarnation, AttemptId(2))
     assert tell.message == messages.Ended(*head, True, Decision.ABORTED, ()), "nothing to recount"

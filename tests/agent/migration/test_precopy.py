@@ -9,17 +9,17 @@ from agent.actions import (
     Action,
     CloseAttempt,
     DestroyVm,
-    Note,
-    SayToPeer,
+    Log,
     SendRound,
+    SendToCoordinator,
+    SendToPeer,
     SetHolds,
     SetThrottle,
-    Tell,
 )
 from agent.config import Limits
 from agent.events import Connected, GuestPaused, PagesMoved, PeerLost, PeerSaid, RoundSent
 from agent.migration import target, target_states
-from agent.migration.context import DeadlinePassed, Here, IllegalEvent, LeaderHeard, VmLost
+from agent.migration.context import DeadlinePassed, IllegalEvent, LeaderHeard, NodeContext, VmLost
 from agent.migration.precopy import RESUMES_MAX, decision_on
 from agent.migration.reconnect_events import (
     AwaitSource,
@@ -38,19 +38,19 @@ from agent.migration.source_states import (
     Landing,
     Leaving,
     Pausing,
+    PrecopyProgress,
     Ready,
     Reconnecting,
     SendingLast,
     State,
-    Switch,
-    Trip,
+    Switchover,
     deadline_s,
     throttle_of,
 )
 from agent.migration.target_states import AwaitingSource, Gathering, Receiving
 from agent.policies import BUILT_IN, Another, Decision, Policy, PostCopy, Seen
 from protocol.messages import Progress, RoundEnded, RoundReceived, RoundRecord
-from protocol.migration_options import Travel
+from protocol.migration_options import MigrationOptions
 from protocol.names import Hold, Step
 from tests.agent.ground import CSV, LAN, VM, here
 from tests.agent.migration.test_source import (
@@ -97,7 +97,7 @@ class Wild(Policy):
 SHELF = BUILT_IN.joined([Wild], {})
 
 
-def at(**what: object) -> Here:
+def at(**what: object) -> NodeContext:
     base = replace(here(limits=Limits(bound_rounds=8)), policies=SHELF)
     return replace(base, **what)  # type: ignore[arg-type]
 
@@ -130,18 +130,20 @@ def test_without_a_coordinator_the_guest_is_not_paused_and_one_more_round_makes_
     alone = here(linked=False)
     landed = PeerSaid(A, RoundReceived(A, 0, 64))
 
-    state, actions = step(Landing(Trip(CSV, (ENOUGH,)), 1.0), landed, ORDER, alone, 1.0)
+    state, actions = step(Landing(PrecopyProgress(CSV, (ENOUGH,)), 1.0), landed, ORDER, alone, 1.0)
     assert isinstance(state, Ready)
     assert not any(isinstance(action, SetHolds) for action in actions)
 
     state, actions = step(state, LeaderHeard(), ORDER, here(), 6.0)
     assert isinstance(state, Copying)
-    assert state.trip.waited_s == 5.0
+    assert state.precopy.waited_s == 5.0
     assert actions == (SendRound(A, 1),)
 
 
 def test_a_round_that_landed_before_we_knew_that_it_was_sent_counts() -> None:
-    state, _ = step(Copying(Trip(CSV)), PeerSaid(A, RoundReceived(A, 0, 64)), ORDER, here(), 1.0)
+    state, _ = step(
+        Copying(PrecopyProgress(CSV)), PeerSaid(A, RoundReceived(A, 0, 64)), ORDER, here(), 1.0
+    )
     state, actions = step(state, RoundSent(A, MUCH), ORDER, here(), 1.1)
 
     assert isinstance(state, Copying)
@@ -149,15 +151,15 @@ def test_a_round_that_landed_before_we_knew_that_it_was_sent_counts() -> None:
 
 
 def test_while_a_round_travels_those_who_watch_hear_how_far_it_is() -> None:
-    first = Copying(Trip(CSV))
-    second = Copying(Trip(CSV, (MUCH,)))
+    first = Copying(PrecopyProgress(CSV))
+    second = Copying(PrecopyProgress(CSV, (MUCH,)))
 
     for state, at, pages in ((first, Step.FIRST_ROUND, 7), (second, Step.ROUND, MUCH.pages + 7)):
         after, actions = step(state, PagesMoved(A, 7), ORDER, here(), 1.0)
 
         assert after == state
         (told,) = actions
-        assert isinstance(told, Tell)
+        assert isinstance(told, SendToCoordinator)
         assert isinstance(told.message, Progress)
         assert (told.message.step, told.message.pages_sent) == (at, pages)
 
@@ -167,7 +169,7 @@ def test_while_a_round_travels_those_who_watch_hear_how_far_it_is() -> None:
 
 def test_a_round_is_sent_at_the_rate_of_the_policy_within_that_of_the_migration() -> None:
     for limit, rate in ((0, 12_500_000), (50_000_000, 12_500_000), (5_000_000, 5_000_000)):
-        order = replace(ORDER, policy="clark", travel=Travel(rate_bytes_per_s=limit))
+        order = replace(ORDER, policy="clark", travel=MigrationOptions(rate_bytes_per_s=limit))
 
         _, actions = step(Connecting(), Connected(A, CSV), order, at(), 0.0)
 
@@ -183,7 +185,7 @@ def test_the_limit_of_the_network_that_was_taken_counts_too() -> None:
 
 
 def test_a_policy_that_wants_no_rate_leaves_that_of_the_migration() -> None:
-    limited = replace(ORDER, travel=Travel(rate_bytes_per_s=5_000_000))
+    limited = replace(ORDER, travel=MigrationOptions(rate_bytes_per_s=5_000_000))
 
     for order, rate in ((ORDER, 0), (limited, 5_000_000)):
         _, told = copied(order, 1)
@@ -192,7 +194,7 @@ def test_a_policy_that_wants_no_rate_leaves_that_of_the_migration() -> None:
 
 def test_a_round_after_a_wait_for_the_coordinator_is_as_the_policy_wanted_it() -> None:
     asked = Another("Slow.", 3e6, 0.5)
-    waiting = Ready(Trip(CSV, (MUCH,), asked=asked), since_s=1.0)
+    waiting = Ready(PrecopyProgress(CSV, (MUCH,), asked=asked), since_s=1.0)
 
     state, actions = step(waiting, LeaderHeard(), ORDER, at(), 2.0)
 
@@ -209,7 +211,7 @@ def test_the_throttle_follows_the_policy_and_each_change_is_noted_with_its_reaso
 
     assert [shares(actions) for actions in told] == [[], [], [0.2], [], [0.3]]
     assert throttle_of(state) == 0.3
-    (note,) = (action for action in told[2] if isinstance(action, Note))
+    (note,) = (action for action in told[2] if isinstance(action, Log))
     assert note.text.endswith("The guest loses 20 % of its time.")
 
 
@@ -336,7 +338,7 @@ def test_a_policy_that_breaks_costs_the_attempt_and_the_guest_stays() -> None:
     for policy, rounds in (("lab.breaks", 1), ("lab.breaks-first", 0)):
         order = replace(ORDER, policy=policy)
         state, event = (
-            Landing(Trip(CSV, (MUCH,), throttle=0.5)),
+            Landing(PrecopyProgress(CSV, (MUCH,), throttle=0.5)),
             PeerSaid(A, RoundReceived(A, 0, 1)),
         )
         if not rounds:
@@ -374,12 +376,12 @@ def test_a_plug_in_that_refuses_in_the_middle_costs_the_attempt_and_no_more() ->
 
 
 def test_what_whoever_asked_chose_is_told_to_the_policy() -> None:
-    order = replace(ORDER, travel=Travel(downtime_s=0.3))
+    order = replace(ORDER, travel=MigrationOptions(downtime_s=0.3))
     roomy = Limits(blackout_max_s=0.01)
 
     # 60 pages travel in 0.1 s: within what was asked for, and not within the node's own limit.
-    asked = decision_on(Trip(CSV, (MUCH,)), order, replace(at(), limits=roomy))
-    usual = decision_on(Trip(CSV, (MUCH,)), ORDER, replace(at(), limits=roomy))
+    asked = decision_on(PrecopyProgress(CSV, (MUCH,)), order, replace(at(), limits=roomy))
+    usual = decision_on(PrecopyProgress(CSV, (MUCH,)), ORDER, replace(at(), limits=roomy))
 
     assert isinstance(usual, Another)
     assert not isinstance(asked, Another)
@@ -387,9 +389,9 @@ def test_what_whoever_asked_chose_is_told_to_the_policy() -> None:
 
 def test_how_long_a_round_was_on_its_way_is_told_to_the_policy() -> None:
     # 50 pages left of 64 that took 0.1 s: 0.08 s. In 0.05 s on the way the guest writes 25 more.
-    order = replace(ORDER, travel=Travel(downtime_s=0.1))
+    order = replace(ORDER, travel=MigrationOptions(downtime_s=0.1))
     for lag_s, kind in ((0.0, Pausing), (0.05, Copying)):
-        state = Landing(Trip(CSV, (a_round(0, 50),)), since_s=1.0)
+        state = Landing(PrecopyProgress(CSV, (a_round(0, 50),)), since_s=1.0)
         landed = PeerSaid(A, RoundReceived(A, 0, PAGES))
 
         after, _ = step(state, landed, order, at(), 1.0 + lag_s)
@@ -405,7 +407,7 @@ def test_states_that_have_no_guest_to_slow_say_so() -> None:
 
 BROKE = CopyBroke(A, "it was reset")
 ASKED = Another("Slow.", 3e6, 0.5)
-TRIP = Trip(CSV, (MUCH,), asked=ASKED, throttle=0.5)
+TRIP = PrecopyProgress(CSV, (MUCH,), asked=ASKED, throttle=0.5)
 
 
 def of(kind: type, actions: tuple[Action, ...]) -> list[Action]:
@@ -426,13 +428,13 @@ def test_a_break_before_the_pause_lets_the_guest_run_and_the_round_go_on(
     assert actions[-1] == Reconnect(A, number, CSV)
     assert not of(SetHolds, actions)
     assert not of(CloseAttempt, actions)
-    (note,) = of(Note, actions)
-    assert isinstance(note, Note)
+    (note,) = of(Log, actions)
+    assert isinstance(note, Log)
     assert note.level == "warning"
 
     after, actions = step(after, Reconnected(A, LAN), ORDER, here(), 3.5)
     assert isinstance(after, Copying)
-    assert (after.trip.network, after.trip.stood_s) == (LAN, 1.5)
+    assert (after.precopy.network, after.precopy.stood_s) == (LAN, 1.5)
     assert actions[-1] == SendRound(A, number, 3_000_000)
 
 
@@ -445,27 +447,27 @@ def test_a_guest_loses_no_time_while_nothing_travels_and_as_much_as_before_after
 
 
 def test_the_record_of_the_round_tells_how_it_went_on_and_that_of_the_next_does_not() -> None:
-    state: State = Copying(Trip(CSV))
+    state: State = Copying(PrecopyProgress(CSV))
     for now, network in ((2.0, LAN), (4.0, CSV)):
         state, _ = step(state, BROKE, ORDER, here(), now)
         state, _ = step(state, Reconnected(A, network), ORDER, here(), now + 0.5)
     state, (ended,) = step(state, RoundSent(A, MUCH), ORDER, here(), 5.0)
-    assert ended == SayToPeer(A, RoundEnded(A, 0, MUCH.pages))
+    assert ended == SendToPeer(A, RoundEnded(A, 0, MUCH.pages))
 
     state, actions = step(state, PeerSaid(A, RoundReceived(A, 0, 64)), ORDER, here(), 5.1)
 
     told = actions[0]
-    assert isinstance(told, Tell)
+    assert isinstance(told, SendToCoordinator)
     assert isinstance(told.message, Progress)
     record = told.message.round
     assert record == replace(MUCH, resumed=2, stood_s=1.0, resumed_over=CSV)
     assert isinstance(state, Copying)
-    assert (state.trip.resumed, state.trip.stood_s) == (0, 0.0)
+    assert (state.precopy.resumed, state.precopy.stood_s) == (0, 0.0)
 
 
 def test_after_the_grace_time_the_guest_stays_and_nobody_waits() -> None:
     limits = Limits(resume_grace_s=4.0)
-    state = Reconnecting(Trip(CSV), 2.0, "it was reset")
+    state = Reconnecting(PrecopyProgress(CSV), 2.0, "it was reset")
     assert deadline_s(state, limits) == 6.0
 
     after, actions = step(state, DeadlinePassed(), ORDER, here(limits=limits), 6.0)
@@ -501,7 +503,7 @@ def test_a_round_that_breaks_over_and_over_is_given_up() -> None:
 
 
 def test_from_the_pause_on_a_break_ends_the_attempt() -> None:
-    after, _ = step(SendingLast(Switch(TRIP, 1.0, 1.0)), BROKE, ORDER, here(), 2.0)
+    after, _ = step(SendingLast(Switchover(TRIP, 1.0, 1.0)), BROKE, ORDER, here(), 2.0)
 
     assert isinstance(after, GivenUp)
 

@@ -7,12 +7,12 @@ from agent.actions import (
     CloseAttempt,
     Connect,
     DestroyVm,
-    Note,
-    SayToPeer,
+    Log,
     SendLastPages,
     SendRound,
+    SendToCoordinator,
+    SendToPeer,
     SetHolds,
-    Tell,
 )
 from agent.config import Limits
 from agent.events import (
@@ -62,13 +62,13 @@ from agent.migration.source_states import (
     OfTheEdge,
     OpeningStorage,
     Pausing,
+    PrecopyProgress,
     Ready,
     Reconnecting,
     SendingLast,
     Serving,
     State,
-    Switch,
-    Trip,
+    Switchover,
     deadline_s,
     diagram,
     step_of,
@@ -105,8 +105,8 @@ ORDER = Migrate(
 ENOUGH = RoundRecord(0, 64, 0, 64 * 4096, 0.1, dirty_pages_at_end=3)
 MUCH = replace(ENOUGH, dirty_pages_at_end=60)
 LAST = RoundRecord(1, 3, 0, 3 * 4096, 0.001, 0)
-TRIP = Trip(CSV, (ENOUGH,), stop_reason="small enough")
-SWITCH = Switch(TRIP, asked_s=1.0, part_s=1.0, steps=9, digest=b"d")
+TRIP = PrecopyProgress(CSV, (ENOUGH,), stop_reason="small enough")
+SWITCH = Switchover(TRIP, asked_s=1.0, part_s=1.0, steps=9, digest=b"d")
 ABORTED = Decided(CLUSTER, TERM, life("a"), A, VM, Epoch(5), Decision.ABORTED, "the target died")
 COMMITTED = replace(ABORTED, decision=Decision.COMMITTED, reason="")
 ENDED = Ended(CLUSTER, TERM, life("a"), A, True, Decision.ABORTED, ())
@@ -117,10 +117,10 @@ AT_ONCE = replace(SWITCH, digest=b"", at_once=True)
 """The target was asked for all when the guest stood."""
 
 LEAVING = replace(TRIP, post_copy=True)
-PULLED = replace(SWITCH, trip=replace(LEAVING, opened=True), digest=b"")
+PULLED = replace(SWITCH, precopy=replace(LEAVING, opened=True), digest=b"")
 """A switch that leaves pages behind; its disks are open at the target."""
 
-SHARED = replace(PULLED, trip=LEAVING)
+SHARED = replace(PULLED, precopy=LEAVING)
 """The same, with files that this node has to let go of first."""
 
 PARTS = (MissingPages(A, 0, b"\x0f"),)
@@ -130,7 +130,7 @@ SLOWED = replace(TRIP, rounds=(MUCH,), throttle=0.3)
 
 BEFORE_CONSENT: list[State] = [
     Connecting(),
-    Copying(Trip(CSV)),
+    Copying(PrecopyProgress(CSV)),
     Landing(TRIP, 2.0),
     Ready(TRIP, 0.5),
     Reconnecting(replace(TRIP, rounds=()), 1.0, "reset"),
@@ -146,7 +146,7 @@ BEFORE_CONSENT: list[State] = [
 ]
 STATES: list[State] = [
     *BEFORE_CONSENT,
-    Copying(Trip(CSV), landed=True),
+    Copying(PrecopyProgress(CSV), landed=True),
     Landing(replace(TRIP, rounds=(MUCH,)), 2.0),
     Copying(replace(SLOWED, rounds=())),
     Copying(replace(SLOWED, rounds=()), landed=True),
@@ -285,7 +285,7 @@ def test_the_picture_shows_every_state() -> None:
 
 
 def test_every_state_has_a_step_by_its_name() -> None:
-    assert step_of(Copying(Trip(CSV))) is Step.FIRST_ROUND
+    assert step_of(Copying(PrecopyProgress(CSV))) is Step.FIRST_ROUND
     assert step_of(Copying(TRIP)) is Step.ROUND
     assert step_of(GivenUp(TOLD)) is Step.ROUND
     assert all(isinstance(step_of(state), Step) for state in STATES)
@@ -300,19 +300,21 @@ def test_what_is_not_compared_and_has_no_files_is_asked_for_when_the_guest_stand
     _, actions = step(Pausing(SWITCH), GuestPaused(VM, 77, 0.002), BLIND, paused, 1.002)
     assert actions[:-1] == (
         SendLastPages(A, 1, Verify.OFF),
-        SayToPeer(A, DeviceState(A, VM, E, 1, 77, b"", with_storage=True)),
+        SendToPeer(A, DeviceState(A, VM, E, 1, 77, b"", with_storage=True)),
     )
 
     with_files = replace(paused, has_files=True)
     _, actions = step(Pausing(SWITCH), GuestPaused(VM, 77, 0.002), BLIND, with_files, 1.002)
-    assert not any(isinstance(action, SayToPeer) for action in actions)
+    assert not any(isinstance(action, SendToPeer) for action in actions)
 
 
 def test_the_pause_is_counted_from_when_the_guest_was_told() -> None:
     state, _ = step(Pausing(SWITCH), GuestPaused(VM, 77, 0.002), BLIND, here(), SWITCH.part_s + 0.5)
 
     assert isinstance(state, SendingLast)
-    assert {part.name: round(part.seconds, 6) for part in state.switch.parts} == {"pause": 0.002}
+    assert {part.name: round(part.seconds, 6) for part in state.switchover.parts} == {
+        "pause": 0.002
+    }
 
 
 @pytest.mark.parametrize("sent_after", [0, 1])
@@ -326,14 +328,14 @@ def test_it_consents_once_all_is_sent_received_and_opened_in_whatever_order(
     told = []
     for at, event in enumerate(events, 1):
         state, actions = step(state, event, BLIND, paused, 1.0 + at / 1000)
-        told += [action.message for action in actions if isinstance(action, Tell)]
+        told += [action.message for action in actions if isinstance(action, SendToCoordinator)]
         assert bool(told) == isinstance(state, Deciding) == (at == len(events))
 
     (consent,) = told
     assert isinstance(consent, Consented)
     assert isinstance(state, Deciding)
-    assert state.switch.trip.rounds == (ENOUGH, LAST)
-    assert [part.name for part in state.switch.parts] == ["last pages", "storage"]
+    assert state.switchover.precopy.rounds == (ENOUGH, LAST)
+    assert [part.name for part in state.switchover.parts] == ["last pages", "storage"]
 
 
 def test_a_migration_that_meets_no_trouble() -> None:
@@ -344,11 +346,11 @@ def test_a_migration_that_meets_no_trouble() -> None:
     state, actions = step(state, Connected(A, CSV), ORDER, here(), 0.0)
     assert SendRound(A, 0) in actions
     state, actions = step(state, RoundSent(A, ENOUGH), ORDER, here(), 1.0)
-    assert actions == (SayToPeer(A, RoundEnded(A, 0, 64)),)
+    assert actions == (SendToPeer(A, RoundEnded(A, 0, 64)),)
 
     state, actions = step(state, PeerSaid(A, RoundReceived(A, 0, 64)), ORDER, here(), 1.0)
     _, told, hold = actions
-    assert isinstance(told, Tell)
+    assert isinstance(told, SendToCoordinator)
     assert isinstance(told.message, Progress)
     assert told.message.reason == "The 3 pages that are left travel within 38 ms."
     assert hold == SetHolds(VM, E, Hold.ATTEMPT)
@@ -358,22 +360,22 @@ def test_a_migration_that_meets_no_trouble() -> None:
     assert actions[0] == SendLastPages(A, 1, Verify.FULL)
     state, actions = step(state, LastPagesSent(A, LAST, b"d", 0.010), ORDER, paused, 1.015)
     assert actions == (
-        SayToPeer(A, RoundEnded(A, 1, 3)),
-        SayToPeer(A, DeviceState(A, VM, E, 1, 77, b"d")),
+        SendToPeer(A, RoundEnded(A, 1, 3)),
+        SendToPeer(A, DeviceState(A, VM, E, 1, 77, b"d")),
     )
     state, actions = step(state, PeerSaid(A, StateReceived(A, b"d", 0.010)), ORDER, paused, 1.030)
-    assert actions[-1] == SayToPeer(A, OpenStorage(A, E))
+    assert actions[-1] == SendToPeer(A, OpenStorage(A, E))
     state, actions = step(state, PeerSaid(A, StorageOpened(A)), ORDER, paused, 1.031)
     said, noted = actions
-    assert noted == Note("info", words_of_consent(A), VM)
-    assert isinstance(said, Tell)
+    assert noted == Log("info", words_of_consent(A), VM)
+    assert isinstance(said, SendToCoordinator)
     assert isinstance(said.message, Consented)
 
     state, actions = step(state, COMMITTED, ORDER, paused, 1.041)
     assert actions == (CloseAttempt(A), DestroyVm(VM, moved=True))
     state, actions = step(state, VmDestroyed(VM), ORDER, here(), 1.1)
     (last,) = actions
-    assert isinstance(last, Tell)
+    assert isinstance(last, SendToCoordinator)
     ended = last.message
     assert isinstance(ended, Ended)
     assert (ended.verified, ended.rounds) == (True, (ENOUGH, LAST))
@@ -393,7 +395,7 @@ def test_until_the_consent_a_lost_target_costs_nothing(state: State) -> None:
     after, actions = step(state, PeerLost(A, "reset"), ORDER, here(holds=Hold.ATTEMPT), 2.0)
 
     assert isinstance(after, GivenUp)
-    assert actions == (SetHolds(VM, E, Hold.NONE), CloseAttempt(A), Tell(after.told))
+    assert actions == (SetHolds(VM, E, Hold.NONE), CloseAttempt(A), SendToCoordinator(after.told))
     assert after.told.reason == "The target was lost: reset"
 
 
@@ -403,9 +405,9 @@ def test_until_the_consent_an_abort_gives_the_guest_back_under_its_new_epoch(sta
     after, actions = step(state, ABORTED, ORDER, held, 2.0)
 
     assert isinstance(after, Done)
-    assert SayToPeer(A, Abandoned(A, "the target died")) in actions
+    assert SendToPeer(A, Abandoned(A, "the target died")) in actions
     assert SetHolds(VM, Epoch(5), Hold.OPERATOR) in actions, "only the attempt's own hold goes"
-    assert actions[-1] == Tell(after.ended)
+    assert actions[-1] == SendToCoordinator(after.ended)
 
 
 # ---- How an attempt ends
@@ -425,7 +427,7 @@ def test_the_consent_is_told_again_to_a_leader_who_may_not_have_heard_it() -> No
     _, actions = step(Deciding(SWITCH), LeaderHeard(), ORDER, here(), 2.0)
 
     (said,) = actions
-    assert isinstance(said, Tell)
+    assert isinstance(said, SendToCoordinator)
     assert isinstance(said.message, Consented)
 
 
@@ -491,7 +493,7 @@ def test_giving_up_is_told_again_until_the_row_says_so() -> None:
     given_up = GivenUp(TOLD)
 
     _, actions = step(given_up, LeaderHeard(), ORDER, here(), 2.0)
-    assert actions == (Tell(TOLD),)
+    assert actions == (SendToCoordinator(TOLD),)
     after, actions = step(given_up, ABORTED, ORDER, here(), 2.0)
     assert isinstance(after, Done)
     assert actions[0] == SetHolds(VM, Epoch(5), Hold.NONE)

@@ -10,9 +10,9 @@ from agent.actions import (
     CloseStorage,
     DestroyVm,
     DigestMemory,
-    SayToPeer,
+    SendToCoordinator,
+    SendToPeer,
     SetHolds,
-    Tell,
 )
 from agent.config import Limits
 from agent.events import (
@@ -273,20 +273,20 @@ def test_a_migration_that_meets_no_trouble() -> None:
 
     state, actions = step(state, ReserveDone(A), ORDER, here(), 1.0)
     (told,) = actions
-    assert isinstance(told, Tell)
+    assert isinstance(told, SendToCoordinator)
     assert isinstance(told.message, Reserved)
     state, _ = step(state, SourceConnected(A), ORDER, here(), 1.0)
     state, actions = step(state, RoundLanded(A, 0, 64), ORDER, here(), 1.0)
-    assert actions == (SayToPeer(A, RoundReceived(A, 0, 64)),)
+    assert actions == (SendToPeer(A, RoundReceived(A, 0, 64)),)
     state, actions = step(state, RoundLanded(A, 1, 3), ORDER, here(), 1.0)
     state, actions = step(state, PeerSaid(A, DEVICE), ORDER, here(), 1.0)
     assert actions == (DigestMemory(A, Verify.FULL),)
     state, actions = step(state, MemoryDigested(A, b"d", 0.01), ORDER, here(), 1.0)
-    assert actions == (SayToPeer(A, StateReceived(A, b"d", 0.01)),)
+    assert actions == (SendToPeer(A, StateReceived(A, b"d", 0.01)),)
     state, actions = step(state, PeerSaid(A, OpenStorage(A, E)), ORDER, here(), 1.0)
     assert actions == (agent.actions.OpenStorage(A, VM, Epoch(E + 1)),)
     state, actions = step(state, StorageDone(A), ORDER, here(), 1.0)
-    assert actions == (SayToPeer(A, StorageOpened(A)),)
+    assert actions == (SendToPeer(A, StorageOpened(A)),)
 
     held = here(holds=Hold.ATTEMPT)
     state, actions = step(state, COMMITTED, ORDER, held, 1.0)
@@ -295,7 +295,7 @@ def test_a_migration_that_meets_no_trouble() -> None:
     announce, close, last = actions
     assert announce == Announce(VM, Epoch(5))
     assert close == CloseAttempt(A)
-    assert isinstance(last, Tell)
+    assert isinstance(last, SendToCoordinator)
     assert isinstance(last.message, Ended)
     assert [part.name for part in last.message.parts] == ["resume"]
     assert state == Done(last.message)
@@ -314,7 +314,7 @@ def test_pages_and_state_may_come_in_any_order(late: bool) -> None:
 
 
 OPENS = agent.actions.OpenStorage(A, VM, Epoch(E + 1))
-READY = SayToPeer(A, StorageOpened(A))
+READY = SendToPeer(A, StorageOpened(A))
 
 
 def test_the_disks_are_opened_while_the_last_pages_come_and_both_are_told_together() -> None:
@@ -361,7 +361,7 @@ def test_what_the_source_did_not_digest_is_not_digested_here() -> None:
     state, actions = step(Receiving(1), PeerSaid(A, DEVICE), BLIND, here(), 1.0)
 
     assert state == Received()
-    assert actions == (SayToPeer(A, StateReceived(A, b"", 0.0)),)
+    assert actions == (SendToPeer(A, StateReceived(A, b"", 0.0)),)
 
 
 @pytest.mark.parametrize("state", BEFORE_PREPARED, ids=lambda state: type(state).__name__)
@@ -372,7 +372,7 @@ def test_until_the_disks_are_open_a_lost_source_leaves_nothing_behind(state: Sta
     assert after.told.reason == "The source was lost: reset"
     assert not after.told.is_source
     closed = [CloseStorage(VM, A)] if isinstance(state, Opening | Preparing) else []
-    assert [*actions] == [*closed, CloseAttempt(A), DestroyVm(VM), Tell(after.told)]
+    assert [*actions] == [*closed, CloseAttempt(A), DestroyVm(VM), SendToCoordinator(after.told)]
 
 
 def test_once_the_disks_are_open_nothing_but_the_decision_ends_it() -> None:
@@ -393,14 +393,14 @@ def test_an_abort_takes_everything_away_before_it_is_confirmed() -> None:
 
     state, actions = step(state, VmDestroyed(VM), ORDER, here(), 2.1)
     assert isinstance(state, Done)
-    assert actions == (Tell(state.ended),)
+    assert actions == (SendToCoordinator(state.ended),)
 
 
 def test_a_commit_of_a_vm_whose_worker_is_gone_is_confirmed_all_the_same() -> None:
     state, actions = step(Prepared(lost=True), COMMITTED, ORDER, here(), 2.0)
 
     assert isinstance(state, Done)
-    assert actions == (CloseAttempt(A), Tell(state.ended))
+    assert actions == (CloseAttempt(A), SendToCoordinator(state.ended))
 
 
 def test_a_source_that_never_comes_does_not_keep_the_place_for_ever() -> None:
@@ -418,12 +418,12 @@ def test_disks_that_cannot_be_opened_end_it_in_a_sentence() -> None:
     assert isinstance(state, GivenUp)
     assert state.told.step is Step.STORAGE
     assert state.told.reason == "The disks of sql01 could not be opened here: the volume is offline"
-    assert SayToPeer(A, Abandoned(A, state.told.reason)) in actions
+    assert SendToPeer(A, Abandoned(A, state.told.reason)) in actions
 
 
 def test_the_reservation_is_told_again_to_a_new_leader() -> None:
     _, actions = step(Listening(1.0), LeaderHeard(), ORDER, here(), 2.0)
 
     (told,) = actions
-    assert isinstance(told, Tell)
+    assert isinstance(told, SendToCoordinator)
     assert isinstance(told.message, Reserved)

@@ -4,7 +4,7 @@ import pytest
 
 from agent.policies import Another, Seen, Stop
 from agent.policies.clark import Clark
-from protocol.migration_options import Travel
+from protocol.migration_options import MigrationOptions
 from tests.agent.policies.test_interface import a_round
 
 MBIT = 125_000
@@ -43,7 +43,7 @@ def test_it_ends_when_no_more_than_256_kib_are_left() -> None:
 
 
 def test_the_limit_of_the_migration_takes_the_place_of_the_highest_rate() -> None:
-    seen = Seen((), 1000, Travel(rate_bytes_per_s=80 * MBIT))
+    seen = Seen((), 1000, MigrationOptions(rate_bytes_per_s=80 * MBIT))
 
     assert Clark().first(seen).rate_bytes_per_s == 80 * MBIT
 

@@ -11,7 +11,7 @@ from agent.policies.auto_converge import AutoConverge
 from agent.policies.basic import Downtime, PostCopyAfter, Windows2008R2
 from agent.policies.clark import Clark
 from agent.policies.ramp import Ramp
-from protocol.migration_options import Marking, Travel
+from protocol.migration_options import Marking, MigrationOptions
 from protocol.names import PAGE_BYTES
 from tests.agent.policies.dirtying import Guest, Trip, migrate
 
@@ -21,7 +21,7 @@ R = 118e6
 M = 1 << 16
 """Pages of a VM of 256 MiB."""
 
-ROUND, SENT = Travel(marking=Marking.ROUND), Travel(marking=Marking.SENT)
+ROUND, SENT = MigrationOptions(marking=Marking.ROUND), MigrationOptions(marking=Marking.SENT)
 
 
 def spread(dirty: float) -> Guest:
@@ -103,7 +103,7 @@ def test_2008_r2_keeps_the_bounds_that_its_ten_rounds_imply(ratio: float) -> Non
 @pytest.mark.parametrize("ratio", [1.1, 1.2, 1.5, 2.0, 3.0, 5.0])
 @pytest.mark.parametrize("travel", [ROUND, SENT], ids=["round", "sent"])
 def test_a_guest_that_is_faster_than_the_wire_leaves_what_the_plateau_says(
-    ratio: float, travel: Travel
+    ratio: float, travel: MigrationOptions
 ) -> None:
     policy, guest = Downtime(), hot(ratio)
     trip = migrate(policy, guest, R, travel=travel, pause_max_s=0.001, bound_rounds=80)

@@ -4,7 +4,7 @@ import pytest
 
 from agent.policies import Seen
 from protocol.messages import RoundRecord
-from protocol.migration_options import Travel
+from protocol.migration_options import MigrationOptions
 
 
 def a_round(number: int, pages: int, left: int, zero: int = 0, seconds: float = 1.0) -> RoundRecord:
@@ -52,8 +52,8 @@ def test_a_limit_counts_bytes_on_the_wire_so_packed_pages_may_be_more() -> None:
     assert replace(seen(packed), travel=limited(4096 * 500)).pages_in(1.0) == 2_000
 
 
-def limited(rate_bytes_per_s: int) -> Travel:
-    return Travel(rate_bytes_per_s=rate_bytes_per_s)
+def limited(rate_bytes_per_s: int) -> MigrationOptions:
+    return MigrationOptions(rate_bytes_per_s=rate_bytes_per_s)
 
 
 def test_what_is_written_while_a_round_lands_is_left_too() -> None:
@@ -75,7 +75,7 @@ def test_the_pause_to_aim_at_is_the_one_that_was_asked_for() -> None:
     usual = Seen((), 1, pause_max_s=0.05)
 
     assert usual.downtime_s == 0.05
-    assert replace(usual, travel=Travel(downtime_s=0.3)).downtime_s == 0.3
+    assert replace(usual, travel=MigrationOptions(downtime_s=0.3)).downtime_s == 0.3
 
 
 def test_the_first_pass_is_not_counted_as_time_that_a_policy_took() -> None:

@@ -7,7 +7,7 @@ def test_what_an_owner_says_is_the_same_error_here() -> None:
     for kind in (FileInUse, MediumError):
         error = told(kind.__name__, "sql01 has it open")
         assert type(error) is kind
-        assert error.sentence == "sql01 has it open"
+        assert error.message == "sql01 has it open"
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from agent.actions import LeaveMirror, MirrorStorage, Note, SwitchStorage
+from agent.actions import LeaveMirror, Log, MirrorStorage, SwitchStorage
 from agent.events import MirrorFailed, StorageCopied, StorageStands
 from agent.storage.reports import Said
 from agent.vm import storage_move_dispatch
@@ -88,7 +88,7 @@ def test_whatever_comes_only_the_decision_ends_what_was_consented_to(
         assert (type(state), event) == (Copying, StorageStands(VM, 2))
     if LeaveMirror in told:
         assert isinstance(state, Copying | Mirrored), "what was left is not left again"
-    if isinstance(event, StorageDecided) and event.move <= 2 and Note not in told:
+    if isinstance(event, StorageDecided) and event.move <= 2 and Log not in told:
         assert told[-1:] == [StorageMoveEnded]
 
 
@@ -121,7 +121,7 @@ def test_a_switch_that_nobody_consented_to_is_not_believed() -> None:
     for state in (Copying(MOVE), Failed(MOVE, "full")):
         after, done = step(state, SWITCHED)
         assert after == state
-        assert kinds(done) == [Note]
+        assert kinds(done) == [Log]
 
 
 def test_only_a_vm_that_runs_here_under_that_epoch_has_its_files_moved() -> None:

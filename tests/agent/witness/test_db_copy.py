@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from agent.actions import FetchCopy, Note, StoreCopy, WriteWitness
+from agent.actions import FetchCopy, Log, StoreCopy, WriteWitness
 from agent.core import AgentCore
 from agent.events import (
     CopyFailed,
@@ -80,7 +80,7 @@ def test_a_disk_that_takes_nothing_is_told_of_with_the_reason() -> None:
 
     note, tell = core.handle(CopyFailed(store, "it is full"), 2.0)
 
-    assert isinstance(note, Note)
+    assert isinstance(note, Log)
     assert said([tell]) == [CopyKept(CLUSTER, TERM, core.incarnation, 5, "it is full")]
 
 
@@ -113,10 +113,10 @@ def test_parts_from_before_a_broken_link_are_forgotten() -> None:
     assert told(core, second) == [core_note(told(core, second))]
 
 
-def core_note(actions: list[object]) -> Note:
+def core_note(actions: list[object]) -> Log:
     """What it says of an order that came before its welcome."""
     (note,) = actions
-    assert isinstance(note, Note)
+    assert isinstance(note, Log)
     return note
 
 

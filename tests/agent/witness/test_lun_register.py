@@ -66,7 +66,7 @@ class Disk:
                 nexus, 0, command, [ask.out] if ask.out else ()
             )
         except IllegalRequest as error:
-            raise AssertionError(error.sentence) from error
+            raise AssertionError(error.message) from error
         if isinstance(outcome, Answer):
             return _told(outcome)
         if isinstance(command, Write):

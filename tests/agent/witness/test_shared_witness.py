@@ -1,12 +1,12 @@
 """Agents that share a witness: whole cores, heartbeats delivered at once, the witness in memory."""
 
-from agent.actions import Action, ReadWitness, SendBeat, SetLease, Tell, WriteWitness
+from agent.actions import Action, ReadWitness, SendBeat, SendToCoordinator, SetLease, WriteWitness
 from agent.core import AgentCore
 from agent.events import (
     BeatReceived,
     LinkUp,
+    MessageReceived,
     Tick,
-    Told,
     WitnessFailed,
     WitnessRead,
     WitnessWritten,
@@ -73,7 +73,7 @@ class Lab:
                 self.tell(name, ProposeView(CLUSTER, TERM, view))
 
     def tell(self, name: str, message: ToAgent) -> None:
-        self.do(name, self.cores[name].handle(Told(message), self.now))
+        self.do(name, self.cores[name].handle(MessageReceived(message), self.now))
 
     def do(self, name: str, actions: list[Action]) -> None:
         core = self.cores[name]
@@ -81,7 +81,7 @@ class Lab:
             match action:
                 case SetLease(end_s):
                     self.lease[name] = end_s
-                case Tell(message):
+                case SendToCoordinator(message):
                     self.said.append((name, message))
                 case SendBeat(network, _, _, message):
                     to = message.to

@@ -7,7 +7,7 @@ from types import ModuleType
 from typing import Any, get_args, get_origin, get_type_hints
 
 from coordinator.eventlog import entries
-from coordinator.eventlog.entries import Note
+from coordinator.eventlog.entries import LogEntry
 from protocol.names import AttemptId, Member, NodeName, Term, VmName, VoteConfig
 from tests.coordinator.driver import formed, with_vm
 from tests.coordinator.stage import member
@@ -22,12 +22,16 @@ ROOT = Path(__file__).parents[3]
 DOCUMENT = ROOT / "docs/reference/events.md"
 
 
-def made(module: ModuleType) -> Iterator[Note]:
+def made(module: ModuleType) -> Iterator[LogEntry]:
     """What each function of the module writes, of arguments of the right kinds."""
     for name, make in inspect.getmembers(module, inspect.isfunction):
         hints = get_type_hints(make)
         kind = hints.pop("return", None)
-        if name.startswith("_") or kind not in (Note, tuple[Note, ...], tuple[Note, Note]):
+        if name.startswith("_") or kind not in (
+            LogEntry,
+            tuple[LogEntry, ...],
+            tuple[LogEntry, LogEntry],
+        ):
             continue
         arguments = []
         for hint in hints.values():
@@ -36,10 +40,10 @@ def made(module: ModuleType) -> Iterator[Note]:
             several = get_origin(hint) is tuple or not known
             arguments.append((NodeName("a"), NodeName("b")) if several else known[0])
         written = make(*arguments)
-        yield from [written] if isinstance(written, Note) else written
+        yield from [written] if isinstance(written, LogEntry) else written
 
 
-def every_note() -> list[Note]:
+def every_note() -> list[LogEntry]:
     return list(made(entries))
 
 
@@ -80,7 +84,7 @@ def test_the_table_of_events_has_every_id_that_is_raised_and_no_other() -> None:
 
 
 def test_a_line_has_the_fields_of_the_contract() -> None:
-    note = Note(1, "info", "Something.", NodeName("a"), VmName("v"), attempt=AttemptId(3))
+    note = LogEntry(1, "info", "Something.", NodeName("a"), VmName("v"), attempt=AttemptId(3))
 
     data = note.data(at=5.0, term=Term(2))
 

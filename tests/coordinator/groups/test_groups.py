@@ -70,7 +70,7 @@ def test_what_others_need_comes_online_before_them_and_goes_offline_after() -> N
 def test_what_is_shown_of_a_group_names_every_setting() -> None:
     stage = Stage()
     row = stage.vm()
-    group = group_data(stage.scene, row)
+    group = group_data(stage.state, row)
 
     assert (group["state"], group["owner"], group["settings"]["PersistentState"]) == (
         "Online",
@@ -79,13 +79,13 @@ def test_what_is_shown_of_a_group_names_every_setting() -> None:
     )
     assert set(group["settings"]) == set(GROUP)
     assert group["failover_limit"] == 2
-    assert group["resources"] == list(resource_data(stage.scene, row))
+    assert group["resources"] == list(resource_data(stage.state, row))
     configuration, machine = group["resources"]
     assert machine["depends_on"] == [configuration["name"]]
     assert set(machine["settings"]) == set(RESOURCE)
     assert machine["possible_owners"] == ["a", "b", "c"]
     assert (
-        group_data(stage.scene, stage.vm(on=False, live=False))["settings"]["PersistentState"] == 0
+        group_data(stage.state, stage.vm(on=False, live=False))["settings"]["PersistentState"] == 0
     )
 
 

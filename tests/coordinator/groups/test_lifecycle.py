@@ -30,12 +30,12 @@ def create(
 def test_a_new_vm_starts_under_epoch_1_on_the_node_with_the_fewest_groups() -> None:
     stage = Stage()
     stage.vm(WEB, owner="a")
-    draft = stage.write(create())
+    write_set = stage.write(create())
 
     row = stage.row()
     assert (row.owner, row.owner_incarnation, row.epoch) == (B, "b-1", 1)
     assert (row.on, row.live) == (True, True)
-    assert ids_of(draft) == [9030, 1200]
+    assert ids_of(write_set) == [9030, 1200]
     assert {"view", "node/b", "vm/sql01"} <= Stage().compared(create(node="b"))
 
 
@@ -70,15 +70,15 @@ def test_a_vm_that_cannot_be_is_declined_and_leaves_the_book_as_it_was(
     stage = Stage()
     stage.vm(WEB, owner="b")
     stage.node("c", paused=True)
-    before = copy.deepcopy(stage.scene.book)
+    before = copy.deepcopy(stage.state.cache)
 
     refusal = stage.declined(plan)
 
     assert (refusal.status, refusal.code) == (status, code)
-    assert words in refusal.sentence
-    assert stage.scene.book.revisions == before.revisions
-    assert stage.scene.book.vms == before.vms
-    assert stage.scene.book.nodes == before.nodes
+    assert words in refusal.message
+    assert stage.state.cache.revisions == before.revisions
+    assert stage.state.cache.vms == before.vms
+    assert stage.state.cache.nodes == before.nodes
 
 
 def test_without_room_anywhere_and_without_a_cluster_the_sentence_says_so() -> None:
@@ -86,22 +86,22 @@ def test_without_room_anywhere_and_without_a_cluster_the_sentence_says_so() -> N
     for number, owner in enumerate("abc"):
         stage.vm(VmName(f"vm{number}"), owner=owner)
     full = stage.declined(create(size=spec(NODE_BYTES)))
-    assert (full.code, "add a node" in full.sentence) == ("no-memory", True)
+    assert (full.code, "add a node" in full.message) == ("no-memory", True)
 
     stage.put(CLUSTER, None)
-    assert "form one first" in stage.declined(create()).sentence
+    assert "form one first" in stage.declined(create()).message
 
 
 def test_a_name_that_is_used_again_goes_on_above_the_epochs_that_nodes_have_seen() -> None:
     stage = Stage()
     stage.vm(epoch=4, on=False, live=False)
     stage.write(Remove(ASKER, SQL))
-    assert SQL not in stage.scene.book.vms
+    assert SQL not in stage.state.cache.vms
 
     assert {"vm/sql01", "deleted/sql01"} <= stage.compared(create())
     stage.write(create())
     assert stage.row().epoch == 5
-    assert stage.scene.book.deleted == {}
+    assert stage.state.cache.deleted == {}
 
     stage.write(TurnOff(ASKER, SQL))
     stage.write(TakeStopped(SQL, life("a"), stage.row().epoch, ""))
@@ -130,7 +130,7 @@ def test_only_a_vm_that_is_off_is_deleted(fields: dict[str, Any], code: str, wor
 
     refusal = stage.declined(Remove(ASKER, SQL))
     assert (refusal.status, refusal.code) == (409, code)
-    assert words in refusal.sentence
+    assert words in refusal.message
     assert stage.declined(Remove(ASKER, VmName("nope"))).status == 404
 
 
@@ -161,7 +161,7 @@ def test_a_vm_that_has_room_nowhere_is_not_started() -> None:
     stage.vm(on=False, live=False, memory_bytes=128 * MIB)
 
     refusal = stage.declined(TurnOn(ASKER, SQL))
-    assert (refusal.code, str(128 * MIB) in refusal.sentence) == ("no-memory", True)
+    assert (refusal.code, str(128 * MIB) in refusal.message) == ("no-memory", True)
     assert stage.declined(TurnOn(ASKER, VmName("nope"))).status == 404
 
 
@@ -182,7 +182,7 @@ def test_a_vm_that_is_still_stopping_starts_anew_once_it_has_stopped() -> None:
 
     assert (stage.row().on, stage.row().live, stage.row().epoch) == (True, True, 2)
     again = stage.declined(TurnOn(ASKER, SQL))
-    assert (again.status, "on already" in again.sentence) == (409, True)
+    assert (again.status, "on already" in again.message) == (409, True)
 
 
 # ---- stopping
@@ -191,11 +191,11 @@ def test_a_vm_that_is_still_stopping_starts_anew_once_it_has_stopped() -> None:
 def test_a_vm_that_is_stopped_stays_with_its_owner_until_that_one_has_stopped_it() -> None:
     stage = Stage()
     stage.vm()
-    draft = stage.write(TurnOff(ASKER, SQL))
+    write_set = stage.write(TurnOff(ASKER, SQL))
 
     row = stage.row()
     assert (row.on, row.live, row.owner_incarnation, row.epoch) == (False, True, "a-1", 1)
-    assert ids_of(draft) == [1203]
+    assert ids_of(write_set) == [1203]
     assert stage.declined(TurnOff(ASKER, SQL)).code == "vm-off"
     assert stage.declined(TurnOff(ASKER, VmName("nope"))).status == 404
 
@@ -206,4 +206,4 @@ def test_a_vm_is_not_stopped_in_the_middle_of_its_migration() -> None:
     stage.attempt()
 
     refusal = stage.declined(TurnOff(ASKER, SQL))
-    assert (refusal.code, "attempt 1" in refusal.sentence) == ("vm-busy", True)
+    assert (refusal.code, "attempt 1" in refusal.message) == ("vm-busy", True)

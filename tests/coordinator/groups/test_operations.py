@@ -51,14 +51,14 @@ def test_every_number_of_a_group_is_held_to_its_range(name: str) -> None:
     stage = with_sql()
     for value in (kind.least, kind.most):
         stage.write(set_group(name, value))
-        assert stage.scene.book.group(SQL).number(name) == value
+        assert stage.state.cache.group(SQL).number(name) == value
 
-    before = stage.scene.book.group(SQL)
+    before = stage.state.cache.group(SQL)
     for off in (kind.least - 1, kind.most + 1 if kind.also is None else kind.also + 1, "3", True):
         refused = stage.declined(set_group(name, off))
         assert (refused.status, refused.code) == (422, "out-of-range")
-        assert f"from {kind.least} to {kind.most}" in refused.sentence
-    assert stage.scene.book.group(SQL) == before
+        assert f"from {kind.least} to {kind.most}" in refused.message
+    assert stage.state.cache.group(SQL) == before
 
 
 @pytest.mark.parametrize("name", [n for n, kind in RESOURCE.items() if isinstance(kind, Number)])
@@ -71,14 +71,14 @@ def test_every_number_of_a_resource_is_held_to_its_range(name: str) -> None:
         stage.write(set_resource(name, kind.least))
     for off in (kind.least - 1, kind.most + 1, 1.5):
         refused = stage.declined(set_resource(name, off))
-        assert f"from {kind.least} to {kind.most}" in refused.sentence
+        assert f"from {kind.least} to {kind.most}" in refused.message
 
 
 def test_the_retry_period_is_never_shorter_than_the_restart_period() -> None:
     stage = with_sql()
 
-    assert "at least" in stage.declined(set_resource("RestartPeriod", 3_600_001)).sentence
-    assert "at least" in stage.declined(set_resource("RetryPeriodOnFailure", 1)).sentence
+    assert "at least" in stage.declined(set_resource("RestartPeriod", 3_600_001)).message
+    assert "at least" in stage.declined(set_resource("RetryPeriodOnFailure", 1)).message
     stage.write(set_resource("RetryPeriodOnFailure", NONE))
 
 
@@ -106,18 +106,18 @@ def test_a_slip_is_refused_with_what_would_be_right(plan: Any, status: int, word
     refused = with_sql().declined(plan)
 
     assert refused.status == status
-    assert words in refused.sentence
+    assert words in refused.message
 
 
 def test_all_settings_are_taken_or_none_and_case_does_not_matter() -> None:
     stage = with_sql()
     both = ConfigureGroup(ASKER, SQL, (("failoverperiod", 2), ("AutoFailbackType", 9)))
     assert stage.declined(both).status == 422
-    assert SQL not in stage.scene.book.groups
+    assert SQL not in stage.state.cache.groups
 
     fine = (("failoverperiod", 2), ("PreferredOwners", ("B", "a")))
     stage.write(ConfigureGroup(ASKER, SQL, fine))
-    group = stage.scene.book.group(SQL)
+    group = stage.state.cache.group(SQL)
     assert (group.number("FailoverPeriod"), group.preferred) == (2, ("b", "a"))
     assert group.passed == (life("b"), life("a")), "they are here already: nothing moves for that"
 
@@ -127,7 +127,7 @@ def test_the_two_resources_have_settings_of_their_own() -> None:
     stage.write(set_resource("RestartAction", 0))
     stage.write(set_resource("restartaction", 1, CONFIGURATION.lower()))
 
-    group = stage.scene.book.group(SQL)
+    group = stage.state.cache.group(SQL)
     assert group.machine.number("RestartAction") == 0
     assert group.configuration.number("RestartAction") == 1
 
@@ -143,7 +143,7 @@ def test_a_group_that_is_off_comes_back_by_a_start_and_not_by_a_setting() -> Non
 def test_a_group_row_is_read_as_it_was_written() -> None:
     stage = with_sql()
     stage.write(set_group("AntiAffinityClassNames", ("dc", "web")))
-    row = stage.scene.book.group(SQL)
+    row = stage.state.cache.group(SQL)
 
     assert GroupRow.read(row.data()) == row
 

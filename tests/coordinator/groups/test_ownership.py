@@ -48,7 +48,7 @@ def no_life_may_own() -> list[Stage]:
     leaving.cut("a")
 
     unwelcomed = Stage()
-    for agent in unwelcomed.scene.agents:
+    for agent in unwelcomed.state.agents:
         agent.welcomed = False
 
     paused = Stage()
@@ -87,7 +87,7 @@ def test_why_a_vm_has_no_place_is_written_once() -> None:
 
     assert ids_of(stage.write(Give(SQL))) == [1205]
     assert stage.row().waiting == f"no node that is Up has {64 * MIB} bytes of memory free for it"
-    assert Give(SQL).draft(stage.scene) is None
+    assert Give(SQL).prepare(stage.state) is None
 
     stage.connect("c", memory_bytes=NODE_BYTES)
     stage.write(Give(SQL))
@@ -99,8 +99,8 @@ def test_nothing_is_given_that_is_off_or_live_or_failed(fields: dict[str, Any]) 
     stage = Stage()
     stage.vm(**{"live": False, **fields})
 
-    assert Give(SQL).draft(stage.scene) is None
-    assert Give(VmName("nope")).draft(stage.scene) is None
+    assert Give(SQL).prepare(stage.state) is None
+    assert Give(VmName("nope")).prepare(stage.state) is None
 
 
 def test_a_vm_starts_where_nothing_of_its_last_attempt_is_being_cleaned_up() -> None:
@@ -108,7 +108,7 @@ def test_a_vm_starts_where_nothing_of_its_last_attempt_is_being_cleaned_up() -> 
     stage.vm(live=False)
     stage.aborted()
 
-    assert place_for(stage.scene, stage.row()) == C
+    assert place_for(stage.state, stage.row()) == C
     stage.cut("c")
     stage.write(Give(SQL))
     assert "still being cleaned up" in stage.row().waiting
@@ -121,11 +121,11 @@ def test_fail_over_does_nothing_while_the_owner_is_in_the_held_view() -> None:
     stage = Stage()
     stage.vm()
     stage.die("a")
-    assert FELL.draft(stage.scene) is None, "unheard, and still a member"
+    assert FELL.prepare(stage.state) is None, "unheard, and still a member"
 
     held = stage.view("abc")
     stage.view("b", "c", number=2, held=held)
-    assert FELL.draft(stage.scene) is None, "a view without it is written and does not hold"
+    assert FELL.prepare(stage.state) is None, "a view without it is written and does not hold"
 
     stage.view("b", "c", number=2)
     assert rows_of(stage.draft(FELL))["vm/sql01"]["owner"] == "b"
@@ -136,10 +136,10 @@ def test_fail_over_is_for_the_life_that_is_gone_and_no_other() -> None:
     stage.vm(number=2)
     stage.view("a2", "b", "c")
 
-    assert FELL.draft(stage.scene) is None
+    assert FELL.prepare(stage.state) is None
     stage.vm(live=False)
     stage.view("b", "c", number=2)
-    assert FELL.draft(stage.scene) is None, "nothing of it is live"
+    assert FELL.prepare(stage.state) is None, "nothing of it is live"
 
 
 def test_fail_over_aborts_the_open_attempt_in_the_same_transaction() -> None:
@@ -186,10 +186,10 @@ def test_an_epoch_is_raised_above_one_that_was_heard_and_never_lowered() -> None
     stage.vm(epoch=3)
 
     for heard in (1, 2, 3):
-        assert RaiseEpoch(SQL, Epoch(heard)).draft(stage.scene) is None
+        assert RaiseEpoch(SQL, Epoch(heard)).prepare(stage.state) is None
     stage.write(RaiseEpoch(SQL, Epoch(7)))
     assert stage.row().epoch == 8
-    assert RaiseEpoch(VmName("nope"), Epoch(7)).draft(stage.scene) is None
+    assert RaiseEpoch(VmName("nope"), Epoch(7)).prepare(stage.state) is None
 
 
 def test_the_epoch_of_an_open_attempt_is_not_raised_under_it() -> None:
@@ -197,7 +197,7 @@ def test_the_epoch_of_an_open_attempt_is_not_raised_under_it() -> None:
     stage.vm()
     stage.attempt()
 
-    assert RaiseEpoch(SQL, Epoch(7)).draft(stage.scene) is None
+    assert RaiseEpoch(SQL, Epoch(7)).prepare(stage.state) is None
 
 
 # ---- every plan
@@ -225,6 +225,6 @@ def test_whatever_gives_a_vm_to_a_node_compares_the_view(plan: Plan) -> None:
     if isinstance(plan, Commit):
         stage.attempt(vm=moving, source="c", target="d")
 
-    assert not isinstance(plan.draft(stage.scene), Declined)
+    assert not isinstance(plan.prepare(stage.state), Declined)
     assert "view" in stage.compared(plan)
     assert any(key.startswith("vm/") for key in stage.compared(plan))

@@ -18,7 +18,7 @@ from coordinator.groups.placement import (
 from coordinator.requests import MigrateVm, PauseNode
 from coordinator.store.group_rows import GroupRow, ResourceRow, Settings, group_key
 from coordinator.store.rows import vm_key
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from protocol.names import NodeName, Verify, VmName
 from tests.coordinator.driver import World, formed, with_vm
 from tests.coordinator.ground import MIB
@@ -27,8 +27,8 @@ from tests.coordinator.stage import Stage
 A, B, C = map(NodeName, "abc")
 
 
-def scene_of(world: World) -> Scene:
-    return world.core._desk.scene
+def scene_of(world: World) -> CoreState:
+    return world.core._context.state
 
 
 def test_the_node_with_the_fewest_groups_is_chosen_and_ties_go_by_name() -> None:
@@ -52,11 +52,11 @@ def test_a_node_without_room_is_not_chosen() -> None:
 
 def test_a_vm_fits_on_its_own_node_though_its_memory_is_counted_there() -> None:
     world = with_vm(formed(a={"memory_bytes": 64 * MIB}))
-    scene = scene_of(world)
+    state = scene_of(world)
 
-    assert free_bytes(scene, A) == 0
-    assert best_node(scene, 64 * MIB, avoid={B, C}) is None
-    assert best_node(scene, 64 * MIB, avoid={B, C}, already_on=A) == A
+    assert free_bytes(state, A) == 0
+    assert best_node(state, 64 * MIB, avoid={B, C}) is None
+    assert best_node(state, 64 * MIB, avoid={B, C}, already_on=A) == A
 
 
 def test_a_migration_under_way_takes_memory_on_both_nodes() -> None:
@@ -70,11 +70,11 @@ def test_paused_nodes_and_nodes_that_cannot_be_told_accept_no_groups() -> None:
     world = formed()
     world.ask(PauseNode(A, False))
     world.disconnect("b")
-    scene = scene_of(world)
+    state = scene_of(world)
 
-    assert [accepts_groups(scene, node) for node in (A, B, C)] == [False, False, True]
-    assert node_memory_bytes(scene, B) == 1024 * MIB, "its row still knows"
-    assert node_memory_bytes(scene, NodeName("x")) == 0
+    assert [accepts_groups(state, node) for node in (A, B, C)] == [False, False, True]
+    assert node_memory_bytes(state, B) == 1024 * MIB, "its row still knows"
+    assert node_memory_bytes(state, NodeName("x")) == 0
 
 
 # ---- owners
@@ -96,8 +96,8 @@ def test_the_node_list_is_preferred_owners_in_order_and_then_the_others_by_id() 
     for number, name in enumerate("dcba"):
         stage.node(name, id=number)
 
-    assert node_list(stage.scene, group()) == ["d", "c", "b", "a"]
-    assert node_list(stage.scene, group(PreferredOwners=("b", "gone", "d"))) == ["b", "d", "c", "a"]
+    assert node_list(stage.state, group()) == ["d", "c", "b", "a"]
+    assert node_list(stage.state, group(PreferredOwners=("b", "gone", "d"))) == ["b", "d", "c", "a"]
 
 
 def test_a_preferred_owner_comes_before_one_with_fewer_groups() -> None:
@@ -105,15 +105,15 @@ def test_a_preferred_owner_comes_before_one_with_fewer_groups() -> None:
     stage.vm(VmName("web01"), owner="b")
     row = group(PreferredOwners=("b", "c"))
 
-    assert best_node(stage.scene, MIB, group=row) == B
-    assert best_node(stage.scene, MIB, {B}, group=row) == C
-    assert best_node(stage.scene, MIB, {B, C}, group=row) == A
+    assert best_node(stage.state, MIB, group=row) == B
+    assert best_node(stage.state, MIB, {B}, group=row) == C
+    assert best_node(stage.state, MIB, {B, C}, group=row) == A
 
 
 def test_only_possible_owners_get_a_group() -> None:
     stage = Stage()
-    assert best_node(stage.scene, MIB, group=group(possible=("c",))) == C
-    assert best_node(stage.scene, MIB, {C}, group=group(possible=("c",))) is None
+    assert best_node(stage.state, MIB, group=group(possible=("c",))) == C
+    assert best_node(stage.state, MIB, {C}, group=group(possible=("c",))) is None
 
 
 def test_groups_of_one_class_keep_apart_as_long_as_they_can() -> None:
@@ -124,23 +124,23 @@ def test_groups_of_one_class_keep_apart_as_long_as_they_can() -> None:
     stage.vm(VmName("web02"), owner="b")
 
     second = group("dc2", PreferredOwners=("a",), **classes)
-    assert best_node(stage.scene, MIB, {C}, group=second) == B, "before preference and counts"
-    assert best_node(stage.scene, MIB, {B, C}, group=second) == A, "better together than nowhere"
-    assert best_node(stage.scene, MIB, {B, C}, group=group("dc1", **classes)) == A, "its own"
+    assert best_node(stage.state, MIB, {C}, group=second) == B, "before preference and counts"
+    assert best_node(stage.state, MIB, {B, C}, group=second) == A, "better together than nowhere"
+    assert best_node(stage.state, MIB, {B, C}, group=group("dc1", **classes)) == A, "its own"
 
 
 def test_a_node_that_is_being_stopped_accepts_no_groups() -> None:
     stage = Stage()
     stage.node("a", stopped=True)
 
-    assert not accepts_groups(stage.scene, A)
+    assert not accepts_groups(stage.state, A)
 
 
 def test_after_a_failure_the_next_down_the_list_is_taken_round_its_end() -> None:
     stage = Stage()
-    chosen = [next_node(stage.scene, MIB, group(), node, set()) for node in (A, B, C)]
+    chosen = [next_node(stage.state, MIB, group(), node, set()) for node in (A, B, C)]
     assert chosen == [B, C, A]
-    assert next_node(stage.scene, MIB, group(), A, {B, C}) is None
+    assert next_node(stage.state, MIB, group(), A, {B, C}) is None
 
 
 # ---- against the obvious slow way
@@ -148,10 +148,10 @@ def test_after_a_failure_the_next_down_the_list_is_taken_round_its_end() -> None
 
 def slow_best(stage: Stage, row: GroupRow, size: int) -> NodeName | None:
     """Every rule by itself, over all rows."""
-    scene = stage.scene
-    vms = list(scene.book.vms.values())
+    state = stage.state
+    vms = list(state.cache.vms.values())
     found = []
-    for node in scene.book.nodes.values():
+    for node in state.cache.nodes.values():
         used = sum(vm.spec.memory_bytes for vm in vms if vm.owner == node.name)
         possible = row.machine.names("PossibleOwners")
         if node.paused or used + size > node.memory_bytes:
@@ -164,7 +164,7 @@ def slow_best(stage: Stage, row: GroupRow, size: int) -> NodeName | None:
         node
         for node in found
         if not any(
-            mine & set(scene.book.group(vm.name).names("AntiAffinityClassNames"))
+            mine & set(state.cache.group(vm.name).names("AntiAffinityClassNames"))
             for vm in vms
             if vm.owner == node and vm.name != row.name
         )
@@ -207,8 +207,8 @@ def test_placement_is_what_the_obvious_slow_way_finds(
     classes = (kind,) if kind else ()
     row = group("new", possible, PreferredOwners=preferred, AntiAffinityClassNames=classes)
 
-    assert best_node(stage.scene, size * MIB, group=row) == slow_best(stage, row, size * MIB)
-    assert set(fitting(stage.scene, size * MIB, row)) <= set(stage.scene.book.nodes)
+    assert best_node(stage.state, size * MIB, group=row) == slow_best(stage, row, size * MIB)
+    assert set(fitting(stage.state, size * MIB, row)) <= set(stage.state.cache.nodes)
 
 
 @given(st.lists(st.tuples(st.integers(0, 5), st.sampled_from("abcd"), st.booleans()), max_size=30))
@@ -221,8 +221,8 @@ def test_the_tally_is_what_counting_all_rows_finds(changes: list[tuple[int, str,
         else:
             stage.vm(name, owner=owner, memory_bytes=(number + 1) * MIB)
 
-    rows = stage.scene.book.vms.values()
-    for node in stage.scene.book.nodes:
-        owned = stage.scene.book.tally.of(node)
+    rows = stage.state.cache.vms.values()
+    for node in stage.state.cache.nodes:
+        owned = stage.state.cache.tally.of(node)
         assert owned.groups == {vm.name for vm in rows if vm.owner == node}
         assert owned.memory_bytes == sum(v.spec.memory_bytes for v in rows if v.owner == node)

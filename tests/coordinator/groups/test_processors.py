@@ -39,14 +39,14 @@ def stage_of(*processors: Processor, compatible: bool = False) -> Stage:
 
 
 def refused(stage: Stage, target: NodeName | None) -> str:
-    refusal = admission.migration_target(stage.scene, SQL, target)
+    refusal = admission.migration_target(stage.state, SQL, target)
     assert isinstance(refusal, Declined)
     assert (refusal.status, refusal.code) == (409, "other-processor")
-    return refusal.sentence
+    return refusal.message
 
 
 def target_of(stage: Stage, target: NodeName | None = None) -> NodeName:
-    found = admission.migration_target(stage.scene, SQL, target)
+    found = admission.migration_target(stage.state, SQL, target)
     assert not isinstance(found, Declined), found
     return found[1]
 
@@ -87,8 +87,8 @@ def test_placement_passes_by_what_a_running_vm_cannot_go_on_on() -> None:
     stage = stage_of(NEW, OLD, OTHER, NEW)
     stage.vm(WEB, owner="d")
 
-    assert target_of(stage) == placed(stage.scene, stage.row()) == NodeName("d")
-    assert DrainForecast(A, 1).place(stage.scene, stage.row()) == NodeName("d")
+    assert target_of(stage) == placed(stage.state, stage.row()) == NodeName("d")
+    assert DrainForecast(A, 1).place(stage.state, stage.row()) == NodeName("d")
 
 
 def test_where_no_other_processor_will_do_that_is_the_reason_and_not_memory() -> None:
@@ -97,9 +97,9 @@ def test_where_no_other_processor_will_do_that_is_the_reason_and_not_memory() ->
 
     assert sentence.startswith("No other node that is connected has a processor with all that VM")
     forecast = DrainForecast(A, 1)
-    assert forecast.place(stage.scene, stage.row()) is None
+    assert forecast.place(stage.state, stage.row()) is None
     assert forecast.data()["stay"] == [{"vm": SQL, "reason": sentence}]
-    refusal = check_target(stage.scene, stage.row(), C)
+    refusal = check_target(stage.state, stage.row(), C)
     assert refusal is not None
     assert refusal.code == "other-processor"
 
@@ -119,7 +119,7 @@ def test_what_a_vm_uses_of_a_processor_changes_only_while_it_is_off() -> None:
     stage = stage_of(NEW, OLD)
 
     refusal = stage.declined(LimitProcessor(ASKER, SQL, True))
-    assert (refusal.code, "stop it first" in refusal.sentence) == ("vm-on", True)
+    assert (refusal.code, "stop it first" in refusal.message) == ("vm-on", True)
     assert stage.declined(LimitProcessor(ASKER, VmName("x"), True)).code == "unknown-vm"
     stage.vm(on=False)
     assert stage.declined(LimitProcessor(ASKER, SQL, True)).code == "vm-on", "it still stops"

@@ -9,7 +9,7 @@ from coordinator.groups.reconciler import ASK_AGAIN_S, Tending
 from coordinator.groups.stops import Deadlocked, Retry, TakeStopped
 from coordinator.store.group_rows import GroupRow, group_key
 from coordinator.store.rows import vm_key
-from coordinator.txn.context import Desk
+from coordinator.txn.context import CoreContext
 from coordinator.txn.writer import Plan
 from protocol.messages import FailVm, StartVm, StopVm, ToAgent, VmReport, VmStarted, VmStopped
 from protocol.names import (
@@ -30,11 +30,11 @@ class Tended:
 
     def __init__(self, stage: Stage | None = None) -> None:
         self.stage = stage or Stage()
-        self.desk = Desk(self.stage.scene)
+        self.desk = CoreContext(self.stage.state)
         self.tending = Tending(self.desk)
 
     def plans(self) -> list[Plan]:
-        return [plan for plan, _ in self.desk.pen.clear()]
+        return [plan for plan, _ in self.desk.writer.clear()]
 
     def orders(self) -> list[ToAgent]:
         messages = [action.message for action in self.desk.out if isinstance(action, Send)]
@@ -93,9 +93,9 @@ def test_a_vm_that_its_owner_does_not_have_is_started_again_but_not_all_the_time
     stage.agent("a").vms.clear()
 
     assert tended.tended() == ([], [start(stage, 1)])
-    stage.scene.now += ASK_AGAIN_S / 2
+    stage.state.now += ASK_AGAIN_S / 2
     assert tended.tended() == ([], [])
-    stage.scene.now += ASK_AGAIN_S / 2
+    stage.state.now += ASK_AGAIN_S / 2
     assert tended.tended() == ([], [start(stage, 1)])
 
 
@@ -148,7 +148,7 @@ def test_after_an_attempt_its_owner_has_some_time_to_report_the_vm() -> None:
     tended.tending.settled(VmName("nope"))
 
     assert tended.tended() == ([], [])
-    tended.stage.scene.now += ASK_AGAIN_S
+    tended.stage.state.now += ASK_AGAIN_S
     assert tended.tended() == ([], [start(tended.stage, 2)])
 
 
@@ -319,8 +319,8 @@ def test_a_guest_that_stands_still_is_made_to_fail_and_told_of_by_its_own_cause(
 
     orders: list[ToAgent] = []
     for _ in range(70):
-        stage.scene.now += 1.0
-        agent.heard_at = stage.scene.now
+        stage.state.now += 1.0
+        agent.heard_at = stage.state.now
         orders += tended.tended()[1]
     failed = FailVm(LAB, Term(3), life("a"), SQL, Epoch(1))
     assert set(orders) == {failed}, "told until it answers"
@@ -336,7 +336,7 @@ def test_a_stop_that_is_not_answered_is_repeated_and_told_of() -> None:
     tended.stage.vm(on=False)
     plans: list[Plan] = []
     for _ in range(310):
-        tended.stage.scene.now += 1.0
+        tended.stage.state.now += 1.0
         plans += tended.tended()[0]
 
     assert plans == [Deadlocked(SQL, life("a"), 300.0)]
@@ -345,11 +345,11 @@ def test_a_stop_that_is_not_answered_is_repeated_and_told_of() -> None:
 def test_a_failed_group_is_tried_again_when_its_time_has_come() -> None:
     tended = Tended()
     tended.stage.vm(live=False, failed="crash")
-    at = tended.stage.scene.wall + 10.0
+    at = tended.stage.state.wall + 10.0
     tended.stage.put(group_key(SQL), replace(GroupRow(SQL), retry_at=at).data())
 
     assert tended.tended() == ([], [])
-    tended.stage.scene.now += 10.0
+    tended.stage.state.now += 10.0
     assert tended.tended() == ([Retry(SQL)], [])
 
 
@@ -358,7 +358,7 @@ def test_a_leader_that_begins_anew_judges_by_nothing_that_it_saw_before() -> Non
     tended.stage.vm(on=False)
     plans: list[Plan] = []
     for second in range(500):
-        tended.stage.scene.now += 1.0
+        tended.stage.state.now += 1.0
         if second == 250:
             tended.tending.begin_anew()
         plans += tended.tended()[0]

@@ -50,7 +50,7 @@ def test_a_start_uses_the_file_only_once_its_memory_is_there() -> None:
     assert "view" in stage.compared(GoOn(SQL, life("a"), E2))
     stage.write(GoOn(SQL, life("a"), E2))
     assert stage.row().spec.saved is None
-    assert GoOn(SQL, life("a"), E2).draft(stage.scene) is None, "once"
+    assert GoOn(SQL, life("a"), E2).prepare(stage.state) is None, "once"
 
 
 def on_a_volume(stage: Stage) -> Stage:
@@ -69,14 +69,14 @@ def test_a_start_that_is_cut_leaves_the_file_for_the_next() -> None:
 
     row = stage.row()
     assert (row.owner, row.live, row.spec.saved) == (B, True, SavedState(E1))
-    assert GoOn(SQL, life("a"), E1).draft(stage.scene) is None, "the first one is too late"
+    assert GoOn(SQL, life("a"), E1).prepare(stage.state) is None, "the first one is too late"
 
 
 def test_a_restored_guest_that_is_turned_off_before_it_went_on_keeps_the_file() -> None:
     stage = on_a_volume(Stage())
     stage.write(TurnOff(ASKER, SQL))
 
-    assert GoOn(SQL, life("a"), E1).draft(stage.scene) is None
+    assert GoOn(SQL, life("a"), E1).prepare(stage.state) is None
     stage.write(TakeStopped(SQL, life("a"), E1, ""))
     assert stage.row().spec.saved == SavedState(E1)
 
@@ -98,17 +98,17 @@ def test_what_could_not_be_saved_is_on_again() -> None:
     stage.vm()
     stage.write(Save(ASKER, SQL))
 
-    draft = stage.write(NotSaved(SQL, life("a"), E1, "no room"))
+    write_set = stage.write(NotSaved(SQL, life("a"), E1, "no room"))
 
     assert (stage.row().on, stage.row().live, stage.row().saves) == (True, True, None)
-    assert ids_of(draft) == [9035]
+    assert ids_of(write_set) == [9035]
 
 
 def test_what_could_not_be_saved_and_has_to_leave_is_turned_off() -> None:
     stage = Stage()
     stage.vm()
     stage.node("a", stopped=True)
-    assert node_key(A) in stage.scene.book.revisions
+    assert node_key(A) in stage.state.cache.revisions
 
     stage.write(NotSaved(SQL, life("a"), E1, "no room"))
 
@@ -122,9 +122,9 @@ def test_a_node_that_ends_before_it_has_saved_says_that_the_memory_is_lost() -> 
     stage.vm()
     stage.write(Save(ASKER, SQL))
 
-    draft = stage.write(TakeStopped(SQL, life("a"), E1, "its worker died"))
+    write_set = stage.write(TakeStopped(SQL, life("a"), E1, "its worker died"))
 
-    assert ids_of(draft) == [1204, 9035]
+    assert ids_of(write_set) == [1204, 9035]
     assert stage.row().spec.saved is None
 
 
@@ -149,13 +149,13 @@ def test_the_offline_action_counts_where_other_nodes_can_read_the_file() -> None
     stage = Stage()
     row = stage.vm()
     shared = replace(row, spec=replace(row.spec, home=VolumeName("Volume1")))
-    group = stage.scene.book.group(SQL)
+    group = stage.state.cache.group(SQL)
 
     assert not goes_by_file(row, group)
     assert goes_by_file(shared, group)
     assert not goes_by_file(replace(shared, on=False), group), "somebody has turned it off"
     stage.write(ConfigureResource(ASKER, "Virtual Machine sql01", (("OfflineAction", 0),)))
-    assert not goes_by_file(shared, stage.scene.book.group(SQL))
+    assert not goes_by_file(shared, stage.state.cache.group(SQL))
 
 
 def test_a_group_is_taken_offline_by_its_offline_action() -> None:
@@ -186,7 +186,7 @@ def test_saved_memory_goes_on_only_with_the_processor_that_it_was_given() -> Non
     refusal = stage.declined(TurnOn(ASKER, SQL))
 
     assert refusal.code == "other-processor"
-    assert refusal.sentence == (
+    assert refusal.message == (
         "VM sql01 uses popcnt, rdtscp, sse4_2, which the processor of node a lacks (21502):"
         " discard its saved state and start it anew."
     )
@@ -217,8 +217,8 @@ def test_what_is_saved_on_a_node_stays_there_until_it_has_gone_on() -> None:
     assert stage.declined(LimitProcessor(ASKER, SQL, True)).code == "vm-saved"
     stage.die("a")
     stage.view("bc", number=2)
-    assert "node a can run it" in stage.declined(TurnOn(ASKER, SQL)).sentence
-    assert Give(SQL).draft(stage.scene) is None, "it is wanted by nobody"
+    assert "node a can run it" in stage.declined(TurnOn(ASKER, SQL)).message
+    assert Give(SQL).prepare(stage.state) is None, "it is wanted by nobody"
 
 
 def test_a_vm_that_is_being_saved_can_be_turned_off_instead() -> None:

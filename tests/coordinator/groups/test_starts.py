@@ -66,6 +66,6 @@ def test_a_pass_counts_anew_what_is_in_flight() -> None:
     for vm in names(40):
         starts.may_begin(A, vm)
         stage.vm(vm)
-    starts.recount(stage.scene)
+    starts.recount(stage.state)
 
     assert starts.may_begin(A, VmName("vm039")), "all are online"

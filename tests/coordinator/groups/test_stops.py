@@ -15,8 +15,8 @@ def test_a_stop_that_was_asked_for_takes_the_vm_offline() -> None:
     stage = Stage()
     stage.vm(on=False, epoch=3)
 
-    draft = stage.write(TakeStopped(SQL, life("a"), Epoch(3), ""))
-    assert ids_of(draft) == [1204]
+    write_set = stage.write(TakeStopped(SQL, life("a"), Epoch(3), ""))
+    assert ids_of(write_set) == [1204]
     assert (stage.row().live, stage.row().failed, stage.row().epoch) == (False, "", 3)
 
 
@@ -26,7 +26,7 @@ def test_a_stop_under_an_earlier_epoch_releases_nothing(reason: str) -> None:
     stage = Stage()
     stage.vm(epoch=3)
 
-    assert TakeStopped(SQL, life("a"), Epoch(2), reason).draft(stage.scene) is None
+    assert TakeStopped(SQL, life("a"), Epoch(2), reason).prepare(stage.state) is None
     assert stage.row().live
 
 
@@ -35,8 +35,8 @@ def test_a_stop_by_another_life_than_the_owners_releases_nothing() -> None:
     stage.vm(epoch=3)
 
     for other in (life("a", 2), life("b")):
-        assert TakeStopped(SQL, other, Epoch(3), "").draft(stage.scene) is None
-    assert TakeStopped(VmName("nope"), life("a"), Epoch(3), "").draft(stage.scene) is None
+        assert TakeStopped(SQL, other, Epoch(3), "").prepare(stage.state) is None
+    assert TakeStopped(VmName("nope"), life("a"), Epoch(3), "").prepare(stage.state) is None
 
 
 def test_a_vm_that_fails_in_mid_attempt_takes_the_attempt_with_it() -> None:
@@ -47,7 +47,7 @@ def test_a_vm_that_fails_in_mid_attempt_takes_the_attempt_with_it() -> None:
 
     assert {"vm/sql01", "attempt/000000001"} <= stage.compared(crash)
     stage.write(crash)
-    row = stage.scene.book.attempts[stage.row().attempt or 0]  # type: ignore[index]
+    row = stage.state.cache.attempts[stage.row().attempt or 0]  # type: ignore[index]
     assert (row.decision, row.reason) == (Decision.ABORTED, "the VM stopped on the source")
     assert (stage.row().epoch, stage.row().live) == (2, False)
 
@@ -64,7 +64,7 @@ def crash(stage: Stage, reason: str = "crash") -> list[int]:
     row = stage.row()
     assert row.owner_incarnation is not None
     ids = ids_of(stage.write(TakeStopped(SQL, row.owner_incarnation, row.epoch, reason)))
-    if not stage.row().live and Give(SQL).draft(stage.scene) is not None:
+    if not stage.row().live and Give(SQL).prepare(stage.state) is not None:
         stage.write(Give(SQL))
     return ids
 
@@ -81,7 +81,7 @@ def test_a_failing_vm_is_restarted_in_place_then_fails_over_and_at_last_stays_fa
 
     assert crash(stage) == [1069, 1254], "two failovers in six hours is what two other nodes allow"
     assert (stage.row().failed, stage.row().live) == ("crash", False)
-    assert Give(SQL).draft(stage.scene) is None
+    assert Give(SQL).prepare(stage.state) is None
 
 
 def test_after_its_period_a_failure_is_forgotten() -> None:
@@ -89,7 +89,7 @@ def test_after_its_period_a_failure_is_forgotten() -> None:
     stage.vm()
 
     assert crash(stage) == [1069, 1200]
-    stage.scene.now += 901
+    stage.state.now += 901
     assert crash(stage) == [1069, 1200]
     assert stage.row().owner == A
 
@@ -115,8 +115,8 @@ def test_the_restart_action_says_what_may_be_done(action: int, after: list[int])
     assert crash(stage) == after
     if action == 1:
         assert crash(stage) == [1069, 1254], "restarted, but never failed over"
-    retry_at = stage.scene.book.group(SQL).retry_at
-    assert retry_at == (None if action == 0 else stage.scene.wall + 3600)
+    retry_at = stage.state.cache.group(SQL).retry_at
+    assert retry_at == (None if action == 0 else stage.state.wall + 3600)
 
 
 def test_with_no_other_node_to_go_to_it_stays_failed_and_is_tried_again_in_an_hour() -> None:
@@ -126,12 +126,12 @@ def test_with_no_other_node_to_go_to_it_stays_failed_and_is_tried_again_in_an_ho
     crash(stage)
     assert crash(stage) == [1069, 1254]
 
-    assert Retry(SQL).draft(stage.scene) is None, "not yet"
-    stage.scene.now += 3601
+    assert Retry(SQL).prepare(stage.state) is None, "not yet"
+    stage.state.now += 3601
     stage.write(Retry(SQL))
     stage.write(Give(SQL))
     assert (stage.row().owner, stage.row().failed) == (A, "")
-    assert stage.scene.book.group(SQL).machine.restarts == 0
+    assert stage.state.cache.group(SQL).machine.restarts == 0
 
 
 def test_a_vm_is_restarted_in_place_on_a_paused_node_but_not_on_one_that_is_being_stopped() -> None:
@@ -162,7 +162,7 @@ def test_the_configuration_has_a_policy_of_its_own() -> None:
     stage.vm()
     stage.write(TakeStopped(SQL, life("a"), Epoch(1), "test", CONFIGURATION))
 
-    group = stage.scene.book.group(SQL)
+    group = stage.state.cache.group(SQL)
     assert (group.configuration.restarts, group.machine.restarts) == (1, 0)
 
 
@@ -171,11 +171,11 @@ def test_a_group_that_moves_starts_where_it_was_to_go() -> None:
     stage.vm()
     stage.put(group_key(SQL), replace(GroupRow(SQL), move_to=C).data())
 
-    draft = stage.write(TakeStopped(SQL, life("a"), Epoch(1), ""))
-    assert ids_of(draft) == [1204]
+    write_set = stage.write(TakeStopped(SQL, life("a"), Epoch(1), ""))
+    assert ids_of(write_set) == [1204]
     stage.write(Give(SQL))
     assert (stage.row().owner, stage.row().epoch) == (C, 2)
-    assert stage.scene.book.group(SQL).move_to is None
+    assert stage.state.cache.group(SQL).move_to is None
 
 
 def test_a_stop_that_is_never_answered_is_told_once_and_frees_nothing() -> None:
@@ -186,6 +186,6 @@ def test_a_stop_that_is_never_answered_is_told_once_and_frees_nothing() -> None:
     assert ids_of(stage.write(stuck)) == [1230, 1146]
     assert stage.row().live, "nobody else may start it"
     assert "out of the membership" in stage.row().waiting
-    assert stuck.draft(stage.scene) is None
+    assert stuck.prepare(stage.state) is None
     stage.write(TakeStopped(SQL, life("a"), Epoch(1), ""))
     assert stage.row().waiting == ""

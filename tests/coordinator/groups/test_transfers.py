@@ -49,7 +49,7 @@ def test_an_export_keeps_its_vm_as_it_is_until_it_is_over() -> None:
     transfer = stage.row().transfer
     assert transfer is not None
     assert (transfer.outcome, transfer.incarnation) == (Outcome.COMPLETED, life("a"))
-    assert EndTransfer(SQL, number(stage)).draft(stage.scene) is None, "once"
+    assert EndTransfer(SQL, number(stage)).prepare(stage.state) is None, "once"
     stage.write(TurnOn(ASKER, SQL))
 
 
@@ -88,9 +88,9 @@ def test_of_an_import_that_failed_nothing_is_left() -> None:
     stage.write(IMPORT)
 
     before = number(stage)
-    draft = stage.write(EndTransfer(SQL, before, "a file is damaged"))
+    write_set = stage.write(EndTransfer(SQL, before, "a file is damaged"))
 
-    assert SQL not in stage.scene.book.vms
-    assert ids_of(draft) == [9039]
+    assert SQL not in stage.state.cache.vms
+    assert ids_of(write_set) == [9039]
     stage.write(IMPORT)
     assert number(stage) != before, "its node may remember how the first one ended"

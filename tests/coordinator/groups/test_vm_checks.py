@@ -21,28 +21,28 @@ from tests.coordinator.stage import NODE_BYTES, Stage
     ],
 )
 def test_memory_that_no_vm_can_have_is_refused(size: int, words: tuple[str, ...]) -> None:
-    refusal = vm_checks.check_spec(Stage().scene, spec(size))
+    refusal = vm_checks.check_spec(Stage().state, spec(size))
 
     assert refusal is not None
     assert refusal.status == 422
-    assert all(word in refusal.sentence for word in words), refusal.sentence
-    assert "4096 or 4096" not in refusal.sentence
+    assert all(word in refusal.message for word in words), refusal.message
+    assert "4096 or 4096" not in refusal.message
 
 
 @pytest.mark.parametrize(("rate", "working_set"), [(-1, 0), (0, -1), (0, 8 * 4096 + 1)])
 def test_a_workload_that_does_not_fit_its_vm_is_refused(rate: int, working_set: int) -> None:
     work = Workload("hotspot", rate, working_set)
-    refusal = vm_checks.check_spec(Stage().scene, VmSpec(8 * 4096, work, Fill.ZERO, 1))
+    refusal = vm_checks.check_spec(Stage().state, VmSpec(8 * 4096, work, Fill.ZERO, 1))
 
     assert refusal is not None
     assert refusal.code == "bad-workload"
-    assert "0 to 32768 bytes" in refusal.sentence
+    assert "0 to 32768 bytes" in refusal.message
 
 
 def test_every_size_from_one_page_to_the_largest_node_is_possible() -> None:
-    scene = Stage().scene
+    state = Stage().state
     for size in (4096, 8192, NODE_BYTES - 4096, NODE_BYTES):
-        assert vm_checks.check_spec(scene, spec(size)) is None
+        assert vm_checks.check_spec(state, spec(size)) is None
 
 
 def test_names_are_short_and_plain() -> None:
@@ -51,14 +51,14 @@ def test_names_are_short_and_plain() -> None:
     for name in ("", "a/b", "x" * 65, "a b", "sql01\n", "ü"):
         refusal = vm_checks.check_vm_name(VmName(name))
         assert refusal is not None, name
-        assert "letters, digits" in refusal.sentence
+        assert "letters, digits" in refusal.message
 
 
 def test_a_guest_that_keeps_its_work_on_a_disk_needs_one() -> None:
     refusal = vm_checks.check_spec(
-        Stage().scene, VmSpec(8 * 4096, Workload("ledger"), Fill.ZERO, 1)
+        Stage().state, VmSpec(8 * 4096, Workload("ledger"), Fill.ZERO, 1)
     )
 
     assert refusal is not None
     assert (refusal.status, refusal.code) == (422, "no-disk")
-    assert "the VM has none: give it one, on a volume" in refusal.sentence
+    assert "the VM has none: give it one, on a volume" in refusal.message

@@ -36,7 +36,7 @@ def kept(world: World) -> set[str]:
     parts = register(world).copy
     content = b"".join(part.content for part in parts)
     found = unpacked(content, parts[0].term, parts[0].revision)
-    return set(found.book.vms)
+    return set(found.cache.vms)
 
 
 def test_the_holder_is_given_the_database_and_it_says_what_the_store_says() -> None:

@@ -72,7 +72,7 @@ def test_an_import_that_was_begun_waits_for_the_disk() -> None:
     assert not third.core.leads
     refused = third.ask(FormCluster("new", (A,), TIMING))
     assert isinstance(refused, Declined)
-    assert "in part" in refused.sentence
+    assert "in part" in refused.message
 
     register.copy = kept
     third.after(5)
@@ -108,15 +108,15 @@ def test_answers_that_are_lost_change_nothing() -> None:
 
 
 def snapshot(world: World) -> Snapshot:
-    book = world.core._desk.scene.book
-    return database.unpacked(database.packed(book), Term(3), 7)
+    cache = world.core._context.state.cache
+    return database.unpacked(database.packed(cache), Term(3), 7)
 
 
 def test_what_the_copy_has_not_goes() -> None:
     old = disk()
     found = snapshot(old)
     with_vm(old, "later")
-    store = old.core._desk.scene.book
+    store = old.core._context.state.cache
 
     gone = {key for plan in imports(store, found) for key, value in plan.writes if value is None}
 
@@ -125,12 +125,12 @@ def test_what_the_copy_has_not_goes() -> None:
 
 def test_the_rows_that_make_a_cluster_come_last() -> None:
     found = snapshot(many())
-    store = lost(World("")).core._desk.scene.book
+    store = lost(World("")).core._context.state.cache
     plans = list(imports(store, found))
 
     assert plans[0].is_first
     assert [key for key, _ in plans[-1].writes] == ["cluster", "view"]
     assert all(len(plan.writes) <= 100 for plan in plans)
     assert {key for plan in plans for key, _ in plan.writes} | {"counter"} == set(
-        rows_of(found.book)
+        rows_of(found.cache)
     )

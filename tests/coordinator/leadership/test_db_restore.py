@@ -239,8 +239,8 @@ def test_before_all_were_heard_it_waits_and_says_for_whom() -> None:
     assert not second.core.leads
     answer = second.ask(StartVm(SQL))
     assert isinstance(answer, Declined)
-    assert "start c" in answer.sentence
-    assert "1561" in answer.sentence
+    assert "start c" in answer.message
+    assert "1561" in answer.message
 
 
 def test_who_forces_the_quorum_need_not_wait_for_the_copy() -> None:

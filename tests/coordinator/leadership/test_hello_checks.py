@@ -196,7 +196,7 @@ def test_what_the_furthest_believed_numbers_lead_to_can_still_be_sent() -> None:
 
 def test_a_vote_configuration_that_nobody_ever_gave_out_is_turned_away() -> None:
     world = formed("abc")
-    hello = replace(stranger(cluster=world.core._desk.cluster), votes=VoteConfig(FAR, ()))
+    hello = replace(stranger(cluster=world.core._context.cluster), votes=VoteConfig(FAR, ()))
 
     assert "vote configuration" in answer(world, hello)
     assert world.core.leads

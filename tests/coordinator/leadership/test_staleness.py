@@ -68,8 +68,8 @@ def test_on_a_store_that_is_older_than_its_nodes_nobody_leads_before_every_node_
     assert not second.core.leads
     answer = second.ask(StartVm(VmName("sql01")))
     assert isinstance(answer, Declined)
-    assert "start c" in answer.sentence
-    assert "1561" in answer.sentence
+    assert "start c" in answer.message
+    assert "1561" in answer.message
 
     second.connect("c")
     assert second.core.leads
@@ -136,6 +136,6 @@ def test_a_skeleton_of_a_forgotten_attempt_is_destroyed() -> None:
     world = restored_in_mid_migration()
 
     assert world["b"].targets == {}
-    agent = world.core._desk.scene.agents.at(B)
+    agent = world.core._context.state.agents.at(B)
     assert agent is not None
     assert agent.orphans == {}, "it has said that it cleaned up"

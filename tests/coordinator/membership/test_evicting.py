@@ -35,7 +35,7 @@ def test_a_node_goes_with_its_row_and_its_vote_and_is_told() -> None:
     view = world.row("view")
     assert [member["incarnation"] for member in view["members"]] == ["a-1", "b-1"]
     assert view["held"] is True
-    assert "c" not in world.core._desk.scene.book.nodes
+    assert "c" not in world.core._context.state.cache.nodes
     assert any(isinstance(message, Evicted) for message in world["c"].heard)
     assert 1011 in world.events()
     assert 1135 not in world.events(), "nothing was lost"
@@ -53,7 +53,7 @@ def test_a_node_that_was_away_is_told_when_it_comes_back() -> None:
     world["c"].cluster = cluster
     world.connect("c")
     assert isinstance(world["c"].heard[-1], Evicted)
-    assert C not in world.core._desk.scene.book.nodes
+    assert C not in world.core._context.state.cache.nodes
 
 
 def test_an_evicted_node_is_added_again_only_after_the_delay() -> None:
@@ -67,7 +67,7 @@ def test_an_evicted_node_is_added_again_only_after_the_delay() -> None:
     early = world.ask(JoinNode(C))
     assert isinstance(early, Declined)
     assert early.code == "evict-delay"
-    assert " s (AddEvictDelay)" in early.sentence
+    assert " s (AddEvictDelay)" in early.message
 
     world.ask(SetProperty("AddEvictDelay", 15))
     world.after(10)
@@ -78,16 +78,16 @@ def test_an_evicted_node_is_added_again_only_after_the_delay() -> None:
 
 
 def test_a_wall_clock_that_was_set_back_keeps_no_node_out_for_longer() -> None:
-    scene = Stage().scene
-    scene.book.evicted[C] = EvictedRow(C, scene.wall + 288.0, Term(scene.term - 1))
-    scene.led_at = scene.now
+    state = Stage().state
+    state.cache.evicted[C] = EvictedRow(C, state.wall + 288.0, Term(state.term - 1))
+    state.led_at = state.now
 
-    early = check_delay(scene, C)
-    scene.now += 60.0
-    late = check_delay(scene, C)
+    early = check_delay(state, C)
+    state.now += 60.0
+    late = check_delay(state, C)
 
     assert early is not None
-    assert "in 60 s" in early.sentence
+    assert "in 60 s" in early.message
     assert late is None
 
 
@@ -108,7 +108,7 @@ def test_the_quorum_is_not_evicted() -> None:
 
     assert isinstance(answer, Declined)
     assert answer.code == "quorum-would-be-lost"
-    assert "5939" in answer.sentence
+    assert "5939" in answer.message
 
 
 def test_the_last_node_is_not_evicted() -> None:

@@ -34,7 +34,7 @@ def with_bare(installation: Installation = BARE) -> World:
 def refusal(world: World, body: Request) -> tuple[str, str]:
     answer = world.ask(body)
     assert isinstance(answer, Declined)
-    return answer.code, answer.sentence
+    return answer.code, answer.message
 
 
 def test_a_node_without_the_feature_joins_no_cluster_before_it_is_installed() -> None:

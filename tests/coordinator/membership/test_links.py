@@ -150,9 +150,9 @@ def test_nobody_who_just_came_is_sent_away_before_it_could_be_heard() -> None:
 def test_the_pattern_knows_who_reported_and_who_is_silent() -> None:
     world = old_cluster("abc")
     world.disconnect("c")
-    scene = world.core._desk.scene
-    assert scene.book.view is not None
-    pattern = pattern_of(scene, scene.book.view.view.members)
+    state = world.core._context.state
+    assert state.cache.view is not None
+    pattern = pattern_of(state, state.cache.view.view.members)
 
     assert [peer.reported_at is None for peer in pattern.peers] == [False, False, True]
     assert [peer.id for peer in pattern.peers] == [1, 2, 3]

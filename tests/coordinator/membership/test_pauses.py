@@ -9,7 +9,7 @@ from coordinator.events import RequestId
 from coordinator.membership.pauses import EndDrain, Pause, Resume, still_on
 from coordinator.migration.attempts import Abort, Close, Open, Seen
 from coordinator.migration.draining import Draining, next_to_move
-from coordinator.txn.context import Desk
+from coordinator.txn.context import CoreContext
 from coordinator.txn.writer import Plan
 from protocol.names import AttemptId, NodeName, Verify, VmName
 from protocol.processors import PROCESSORS, USUAL
@@ -26,14 +26,14 @@ X = NodeName("x")
 def test_a_paused_node_accepts_no_groups_until_it_is_resumed() -> None:
     stage = Stage()
     assert ids_of(stage.write(Pause(ASKER, A, drain=False))) == [9020]
-    row = stage.scene.book.nodes[A]
+    row = stage.state.cache.nodes[A]
     assert (row.paused, row.draining) == (True, False)
 
     stage.write(Pause(ASKER, A, drain=True))
-    assert stage.scene.book.nodes[A].draining, "a pause may become a drain"
+    assert stage.state.cache.nodes[A].draining, "a pause may become a drain"
 
     assert ids_of(stage.write(Resume(ASKER, A))) == [9021]
-    row = stage.scene.book.nodes[A]
+    row = stage.state.cache.nodes[A]
     assert (row.paused, row.draining) == (False, False)
 
 
@@ -41,28 +41,31 @@ def test_what_cannot_be_paused_or_resumed_is_refused_with_the_reason() -> None:
     stage = Stage()
     assert stage.declined(Pause(ASKER, X, drain=False)).status == 404
     assert stage.declined(Resume(ASKER, X)).status == 404
-    assert "nothing to resume" in stage.declined(Resume(ASKER, A)).sentence
+    assert "nothing to resume" in stage.declined(Resume(ASKER, A)).message
 
     stage.node("a", paused=True, draining=True)
     for drain in (False, True):
         again = stage.declined(Pause(ASKER, A, drain))
-        assert (again.code, "resume it first" in again.sentence) == ("node-paused", True)
+        assert (again.code, "resume it first" in again.message) == ("node-paused", True)
 
     stage.node("a")
     stage.die("a")
     down = stage.declined(Pause(ASKER, A, drain=True))
-    assert (down.code, "is Down" in down.sentence) == ("node-down", True)
+    assert (down.code, "is Down" in down.message) == ("node-down", True)
 
 
 def test_the_end_of_a_drain_leaves_the_pause_and_names_what_could_not_be_moved() -> None:
     stage = Stage()
-    assert EndDrain(A).draft(stage.scene) is None
+    assert EndDrain(A).prepare(stage.state) is None
     stage.node("a", paused=True, draining=True)
     stage.vm()
 
-    draft = stage.write(EndDrain(A))
-    assert (ids_of(draft), "sql01 could not be moved" in draft.notes[0].text) == ([1137], True)
-    assert (stage.scene.book.nodes[A].paused, stage.scene.book.nodes[A].draining) == (True, False)
+    write_set = stage.write(EndDrain(A))
+    assert (ids_of(write_set), "sql01 could not be moved" in write_set.log_entries[0].text) == (
+        [1137],
+        True,
+    )
+    assert (stage.state.cache.nodes[A].paused, stage.state.cache.nodes[A].draining) == (True, False)
 
 
 # ---- which VM goes next
@@ -79,23 +82,23 @@ def draining(*vms: VmName) -> Stage:
 def test_vms_go_one_after_the_other_by_name_and_only_those_that_run() -> None:
     stage = draining(WEB, SQL)
     stage.vm(VmName("off"), on=False, live=False)
-    row = stage.scene.book.nodes[A]
-    assert still_on(stage.scene, A) == (SQL, WEB)
-    assert next_to_move(stage.scene, row, {}) == SQL
+    row = stage.state.cache.nodes[A]
+    assert still_on(stage.state, A) == (SQL, WEB)
+    assert next_to_move(stage.state, row, {}) == SQL
 
     stage.attempt()
-    assert next_to_move(stage.scene, row, {}) is None, "the node takes part in one at a time"
+    assert next_to_move(stage.state, row, {}) is None, "the node takes part in one at a time"
 
 
 def test_a_drain_waits_for_the_attempt_under_way_before_it_ends() -> None:
     stage = draining()
     stage.vm(owner="b")
     stage.attempt(source="b", target="a")
-    row = stage.scene.book.nodes[A]
+    row = stage.state.cache.nodes[A]
 
-    assert next_to_move(stage.scene, row, {}) is None
+    assert next_to_move(stage.state, row, {}) is None
     stage.aborted(source="b", target="a", ended_at=1.0)
-    assert next_to_move(stage.scene, row, {}) == EndDrain(A)
+    assert next_to_move(stage.state, row, {}) == EndDrain(A)
 
 
 # ---- how it goes on
@@ -106,17 +109,17 @@ class Drain:
 
     def __init__(self, stage: Stage) -> None:
         self.stage = stage
-        self.desk = Desk(stage.scene)
+        self.desk = CoreContext(stage.state)
         self.draining = Draining(self.desk)
 
     def tick(self) -> list[Plan]:
         self.draining.tick()
-        plans = [plan for plan, _ in self.desk.pen.clear()]
+        plans = [plan for plan, _ in self.desk.writer.clear()]
         for plan in plans:
-            draft = self.stage.write(plan)
+            write_set = self.stage.write(plan)
             if isinstance(plan, Open):
                 self.draining.opened(plan.vm)
-                assert draft.attempt is not None
+                assert write_set.attempt is not None
         return plans
 
     def fail(self, attempt: int) -> None:
@@ -146,7 +149,7 @@ def test_a_drain_ends_without_a_vm_that_no_other_node_can_run(lacks: dict[str, A
     stage = draining(SQL)
     needs = replace(stage.row().spec, switch="external", processor=USUAL)
     stage.put("vm/sql01", replace(stage.row(), spec=needs).data())
-    for agent in stage.scene.agents:
+    for agent in stage.state.agents:
         agent.hello = replace(agent.hello, **{"switches": ("external",), **lacks})
     drain = Drain(stage)
 

@@ -9,7 +9,7 @@ from coordinator.membership.removing import RemoveAll
 from coordinator.requests import Accepted, Declined, DeleteVm, FormCluster, RemoveCluster, StopVm
 from coordinator.store.disk_rows import DiskRow, disk_key
 from coordinator.store.rows import VIEW, ViewRow
-from coordinator.txn.writer import Draft
+from coordinator.txn.writer import WriteSet
 from protocol.disks import DiskId, DiskRole
 from protocol.messages import Evicted, WantCopy
 from protocol.names import NodeName, View, ViewNumber, VmName, VoteConfig, Witness, WitnessKind
@@ -80,7 +80,7 @@ def test_a_cluster_with_groups_stays_as_it_is() -> None:
 
     refusal = world.ask(RemoveCluster())
     assert isinstance(refusal, Declined)
-    assert (refusal.code, "sql01" in refusal.sentence) == ("groups-remain", True)
+    assert (refusal.code, "sql01" in refusal.message) == ("groups-remain", True)
     assert world.running()["a"] == ["sql01"]
 
     world.ask(StopVm(VmName("sql01")))
@@ -92,7 +92,7 @@ def test_a_cluster_with_groups_stays_as_it_is() -> None:
 
 def with_witness(stage: Stage) -> None:
     view = View(ViewNumber(2), (member("a"), member("b"), member("c")), DISK)
-    stage.put(VIEW, ViewRow(view, view, stage.scene.term).data())
+    stage.put(VIEW, ViewRow(view, view, stage.state.term).data())
 
 
 def with_disk(stage: Stage) -> None:
@@ -101,11 +101,11 @@ def with_disk(stage: Stage) -> None:
 
 
 def with_new_votes(stage: Stage) -> None:
-    stage.scene.calm_until = stage.scene.now
+    stage.state.calm_until = stage.state.now
 
 
 def while_validating(stage: Stage) -> None:
-    stage.scene.validating = {"validation": 1}
+    stage.state.validating = {"validation": 1}
 
 
 @pytest.mark.parametrize(
@@ -119,10 +119,10 @@ def while_validating(stage: Stage) -> None:
 )
 def test_what_keeps_a_cluster_is_named(change: Any, code: str) -> None:
     stage, plan = Stage(), RemoveAll(RequestId(1))
-    assert isinstance(plan.draft(stage.scene), Draft)
+    assert isinstance(plan.prepare(stage.state), WriteSet)
 
     change(stage)
 
-    refusal = plan.draft(stage.scene)
+    refusal = plan.prepare(stage.state)
     assert isinstance(refusal, Declined)
     assert refusal.code == code

@@ -68,7 +68,7 @@ def test_the_last_node_of_a_quorum_is_not_stopped_by_itself() -> None:
 
     assert isinstance(answer, Declined)
     assert answer.code == "quorum-would-be-lost"
-    assert "Stop-Cluster" in answer.sentence
+    assert "Stop-Cluster" in answer.message
 
 
 def test_what_is_stopped_is_not_stopped_again_nor_what_runs_started() -> None:

@@ -55,7 +55,7 @@ def test_nodes_whose_last_validation_has_failed_are_taken_by_force_alone() -> No
 
     refusal = form(world, A, B)
     assert isinstance(refusal, Declined)
-    assert (refusal.code, "(force)" in refusal.sentence) == ("validation-failed", True)
+    assert (refusal.code, "(force)" in refusal.message) == ("validation-failed", True)
     assert world.core.picture().status["cluster"] is None
 
     form(world, A, B, force=True)
@@ -84,12 +84,12 @@ def test_the_newest_one_counts_wherever_it_was_made_and_none_that_was_cancelled(
     stage = Stage("ab")
     here = {"state": "Completed", "nodes": ["a", "b"], "report": "one", "result": "x"}
     rows = (here | {"ended_at": 10.0}, here | {"ended_at": 30.0, "state": "Canceled"})
-    stage.scene.book.validations = {n: ValidationRow(n, row) for n, row in enumerate(rows)}
+    stage.state.cache.validations = {n: ValidationRow(n, row) for n, row in enumerate(rows)}
     elsewhere = Judged(frozenset({A, B, C}), "two", "y", 20.0)
-    assert (last := last_of(stage.scene, {A, B})) is not None
+    assert (last := last_of(stage.state, {A, B})) is not None
     assert last.report == "one"
 
-    stage.scene.neighbours = replace(stage.scene.neighbours, judged=(elsewhere,))
+    stage.state.neighbours = replace(stage.state.neighbours, judged=(elsewhere,))
 
-    assert last_of(stage.scene, {A, B}) == elsewhere
-    assert last_of(stage.scene, {A, B, NodeName("d")}) is None
+    assert last_of(stage.state, {A, B}) == elsewhere
+    assert last_of(stage.state, {A, B, NodeName("d")}) is None

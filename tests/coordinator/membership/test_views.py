@@ -62,7 +62,7 @@ def test_what_cannot_be_formed_is_refused_and_nothing_is_half_made() -> None:
     }
     early = world.ask(JoinNode(a))
     assert isinstance(early, Declined)
-    assert "form one first" in early.sentence
+    assert "form one first" in early.message
 
 
 def test_a_member_without_a_link_stays_while_others_hear_it() -> None:
@@ -179,11 +179,11 @@ def test_a_changed_vote_configuration_needs_quorums_of_the_old_and_of_the_new() 
     again = world.ask(JoinNode(NodeName("e")))
     assert isinstance(again, Declined), "one change at a time"
     world.after(2)
-    scene = world.core._desk.scene
-    assert acked_by(scene, scene.book.view.view) == {"d"}  # type: ignore[union-attr]
+    state = world.core._context.state
+    assert acked_by(state, state.cache.view.view) == {"d"}  # type: ignore[union-attr]
     world["a"].acks = True
     world.after(2)
-    assert not comes_to_hold(scene), "two of four, and one of the old three"
+    assert not comes_to_hold(state), "two of four, and one of the old three"
     world["b"].acks = True
     world.after(2)
     assert world.row("view")["held"] is True
@@ -197,13 +197,13 @@ def test_a_pending_view_lets_in_who_wants_in_only_if_it_lacks_the_votes(
     world = formed()
     world.die("c")
     world.after(8)
-    scene = world.core._desk.scene
-    row = scene.book.view
+    state = world.core._context.state
+    row = state.cache.view
     assert row is not None
     assert members(world) == ["a-1", "b-1"]
     votes = replace(row.view.votes, index=2, votes=_weights(a=weight_of_a, b=1, c=1))
-    pending = replace(row.view, number=next_number(scene), votes=votes)
-    scene.book.view = replace(row, view=pending, changed=True)
+    pending = replace(row.view, number=next_number(state), votes=votes)
+    state.cache.view = replace(row, view=pending, changed=True)
     world["c"].life = 2
     world.connect("c")
 
@@ -216,10 +216,10 @@ def _weights(**weights: int) -> tuple[tuple[NodeName, int], ...]:
 
 def test_numbers_only_grow_and_nothing_is_wanted_in_peace() -> None:
     world = formed()
-    scene = world.core._desk.scene
+    state = world.core._context.state
 
-    assert wanted(scene) is None
-    assert next_number(scene) == world.row("view")["number"] + 1
+    assert wanted(state) is None
+    assert next_number(state) == world.row("view")["number"] + 1
 
 
 def test_a_member_that_missed_the_view_is_shown_it_again_with_the_next_ping() -> None:
@@ -236,13 +236,13 @@ def test_a_member_that_missed_the_view_is_shown_it_again_with_the_next_ping() ->
 
 def test_a_vm_is_given_only_to_lives_that_are_in_the_view_and_stay_in_it() -> None:
     world = with_vm(formed())
-    scene = world.core._desk.scene
+    state = world.core._context.state
     a, life = NodeName("a"), world["a"].incarnation
-    assert scene.may_own(a, life)
+    assert state.may_own(a, life)
 
     for name in "bc":
         world[name].acks = False
     world.die("a")
     world.after(8)
-    assert scene.in_held_view(a, life)
-    assert not scene.may_own(a, life)
+    assert state.in_held_view(a, life)
+    assert not state.may_own(a, life)

@@ -63,16 +63,16 @@ def test_a_migration_is_refused_with_what_is_wrong_and_what_would_be_right(
 ) -> None:
     stage = Stage()
     stage.vm()
-    assert not isinstance(admission.migration_target(stage.scene, SQL, B), Declined)
+    assert not isinstance(admission.migration_target(stage.state, SQL, B), Declined)
     spoil(stage)
 
-    refusal = admission.migration_target(stage.scene, vm, NodeName(target) if target else None)
+    refusal = admission.migration_target(stage.state, vm, NodeName(target) if target else None)
 
     assert isinstance(refusal, Declined)
     assert (refusal.status, refusal.code) == (status, code)
-    assert refusal.sentence.endswith(".")
+    assert refusal.message.endswith(".")
     for word in words:
-        assert word in refusal.sentence, refusal.sentence
+        assert word in refusal.message, refusal.message
 
 
 def test_a_busy_node_is_named_with_the_attempt_that_keeps_it_busy() -> None:
@@ -82,13 +82,13 @@ def test_a_busy_node_is_named_with_the_attempt_that_keeps_it_busy() -> None:
     stage.attempt(7)
 
     for source, target in ((WEB, "a"), (WEB, "b")):
-        refusal = admission.migration_target(stage.scene, source, NodeName(target))
+        refusal = admission.migration_target(stage.state, source, NodeName(target))
         assert isinstance(refusal, Declined)
         assert refusal.code == "node-busy"
-        assert f"Node {target}" in refusal.sentence
-        assert "attempt 7 of VM sql01" in refusal.sentence
-        assert "wait for its end" in refusal.sentence
-    chosen = admission.migration_target(stage.scene, WEB, None)
+        assert f"Node {target}" in refusal.message
+        assert "attempt 7 of VM sql01" in refusal.message
+        assert "wait for its end" in refusal.message
+    chosen = admission.migration_target(stage.state, WEB, None)
     assert chosen == (stage.row(WEB), "d"), "placement leaves busy nodes out"
 
 
@@ -97,11 +97,11 @@ def test_a_decided_attempt_keeps_its_nodes_busy_until_both_ends_have_cleaned_up(
     stage.vm()
     stage.vm(WEB, owner="c")
     stage.aborted()
-    assert admission.busy_with(stage.scene, B) is not None
+    assert admission.busy_with(stage.state, B) is not None
 
     stage.aborted(ended_at=100.0)
-    assert admission.busy_with(stage.scene, B) is None
-    assert not isinstance(admission.migration_target(stage.scene, WEB, B), Declined)
+    assert admission.busy_with(stage.state, B) is None
+    assert not isinstance(admission.migration_target(stage.state, WEB, B), Declined)
 
 
 def test_without_a_target_that_could_be_chosen_the_sentence_says_what_is_needed() -> None:
@@ -109,9 +109,9 @@ def test_without_a_target_that_could_be_chosen_the_sentence_says_what_is_needed(
     stage.vm()
     paused(stage)
 
-    refusal = admission.migration_target(stage.scene, SQL, None)
+    refusal = admission.migration_target(stage.state, SQL, None)
     assert isinstance(refusal, Declined)
-    assert (refusal.code, str(64 * MIB) in refusal.sentence) == ("no-memory", True)
+    assert (refusal.code, str(64 * MIB) in refusal.message) == ("no-memory", True)
 
 
 @given(st.lists(st.tuples(st.integers(0, 5), st.sampled_from("abcdef")), max_size=12))
@@ -122,14 +122,14 @@ def test_no_node_ever_takes_part_in_two_attempts(asked: list[tuple[int, str]]) -
         stage.vm(name, owner="abcdef"[number])
     for number, target in asked:
         plan = Open(None, names[number], NodeName(target), "2008r2", Verify.OFF)
-        if not isinstance(plan.draft(stage.scene), Declined):
+        if not isinstance(plan.prepare(stage.state), Declined):
             stage.write(plan)
 
     nodes = [
-        node for row in stage.scene.book.unclosed.values() for node in (row.source, row.target)
+        node for row in stage.state.cache.unclosed.values() for node in (row.source, row.target)
     ]
     assert len(nodes) == len(set(nodes))
-    assert all(row.decision is Decision.OPEN for row in stage.scene.book.unclosed.values())
+    assert all(row.decision is Decision.OPEN for row in stage.state.cache.unclosed.values())
 
 
 # ---- new VMs
@@ -142,9 +142,9 @@ def test_reservations_of_migrations_count_as_taken_memory() -> None:
     stage.vm(WEB, owner="c")
 
     for node in (A, B):
-        refusal = vm_checks.too_little(stage.scene, node, 64 * MIB)
-        assert f"{36 * MIB} bytes" in refusal.sentence
-    assert admission.check_target(stage.scene, stage.row(WEB), A) is not None
+        refusal = vm_checks.too_little(stage.state, node, 64 * MIB)
+        assert f"{36 * MIB} bytes" in refusal.message
+    assert admission.check_target(stage.state, stage.row(WEB), A) is not None
 
 
 # ---- policies
@@ -164,5 +164,5 @@ def test_a_policy_that_no_node_has_is_refused_before_memory_is_reserved(policy: 
     assert declined is not None
     assert (declined.status, declined.code) == (422, "unknown-policy")
     assert "choose one of 2008r2, downtime, clark, auto-converge, ramp, post-copy" in (
-        declined.sentence
+        declined.message
     )

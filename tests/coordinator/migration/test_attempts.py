@@ -42,13 +42,13 @@ def ask(target: str = "b", request: RequestId | None = ASKER) -> Open:
 def test_an_attempt_names_both_lives_and_the_epoch_that_it_is_for() -> None:
     stage = Stage()
     stage.vm(epoch=4)
-    draft = stage.write(ask())
+    write_set = stage.write(ask())
 
-    row = stage.scene.book.attempts[FIRST]
+    row = stage.state.cache.attempts[FIRST]
     assert (row.source_incarnation, row.target_incarnation) == ("a-1", "b-1")
     assert (row.epoch, row.decision, row.outcome) == (4, Decision.OPEN, None)
-    assert stage.row().attempt == draft.attempt == 1
-    assert ids_of(draft) == [1641, 20417]
+    assert stage.row().attempt == write_set.attempt == 1
+    assert ids_of(write_set) == [1641, 20417]
 
 
 def test_opening_compares_the_attempt_the_vm_and_the_view() -> None:
@@ -61,14 +61,18 @@ def test_opening_compares_the_attempt_the_vm_and_the_view() -> None:
 def test_a_refusal_leaves_its_record_and_changes_no_vm() -> None:
     stage = Stage()
     stage.vm()
-    draft = stage.write(ask("a"))
+    write_set = stage.write(ask("a"))
 
-    assert set(rows_of(draft)) == {ATTEMPT_ROW}
-    assert isinstance(draft.answer, Declined)
-    row = stage.scene.book.attempts[FIRST]
-    assert (row.outcome, row.reason, row.closed) == (Outcome.REFUSED, draft.answer.sentence, True)
+    assert set(rows_of(write_set)) == {ATTEMPT_ROW}
+    assert isinstance(write_set.answer, Declined)
+    row = stage.state.cache.attempts[FIRST]
+    assert (row.outcome, row.reason, row.closed) == (
+        Outcome.REFUSED,
+        write_set.answer.message,
+        True,
+    )
     assert stage.row().attempt is None
-    assert stage.scene.book.counter.attempts == 1
+    assert stage.state.cache.counter.attempts == 1
     assert stage.write(ask("b")).attempt == 2, "its number is never used again"
 
 
@@ -76,7 +80,7 @@ def test_a_drain_that_is_refused_leaves_no_record() -> None:
     stage = Stage()
     stage.vm()
 
-    assert isinstance(ask("a", request=None).draft(stage.scene), Declined)
+    assert isinstance(ask("a", request=None).prepare(stage.state), Declined)
     nowhere = Open(ASKER, VmName("nope"), B, "2008r2", Verify.OFF)
     assert rows_of(stage.draft(nowhere))[ATTEMPT_ROW]["source"] == ""
 
@@ -88,7 +92,7 @@ def test_the_commit_moves_the_vm_to_the_target_under_the_next_epoch() -> None:
     stage = moving()
     stage.write(COMMIT)
 
-    vm, row = stage.row(), stage.scene.book.attempts[FIRST]
+    vm, row = stage.row(), stage.state.cache.attempts[FIRST]
     assert (vm.owner, vm.owner_incarnation, vm.epoch, vm.live) == (B, "b-1", 2, True)
     assert vm.attempt == FIRST, "until both ends have cleaned up"
     assert (row.decision, row.outcome, row.closed) == (
@@ -96,7 +100,7 @@ def test_the_commit_moves_the_vm_to_the_target_under_the_next_epoch() -> None:
         Outcome.COMPLETED,
         False,
     )
-    assert COMMIT.draft(stage.scene) is None, "it is decided once"
+    assert COMMIT.prepare(stage.state) is None, "it is decided once"
 
 
 def test_the_commit_compares_the_attempt_the_vm_and_the_view_and_writes_both_rows() -> None:
@@ -108,17 +112,17 @@ def test_the_commit_compares_the_attempt_the_vm_and_the_view_and_writes_both_row
 
 def test_what_was_seen_is_written_after_the_commit_and_not_with_it() -> None:
     stage = moving()
-    draft = stage.write(COMMIT)
-    assert rows_of(draft)[ATTEMPT_ROW]["rounds"] == []
+    write_set = stage.write(COMMIT)
+    assert rows_of(write_set)[ATTEMPT_ROW]["rounds"] == []
 
     stage.write(Keep(FIRST, replace(SEEN, reason="small enough")))
 
-    row = stage.scene.book.attempts[FIRST]
+    row = stage.state.cache.attempts[FIRST]
     assert (row.network, row.rounds, row.parts) == ("migration", (ROUND,), (("pause", 0.001),))
     assert (row.decision, row.verified, row.reason) == (Decision.COMMITTED, True, "small enough")
     assert not row.closed, "it goes on"
     stage.write(Close(FIRST, SEEN))
-    assert Keep(FIRST, SEEN).draft(stage.scene) is None, "its record is whole"
+    assert Keep(FIRST, SEEN).prepare(stage.state) is None, "its record is whole"
 
 
 @pytest.mark.parametrize(
@@ -138,7 +142,7 @@ def test_a_vm_that_its_source_does_not_own_any_more_is_not_committed(
 
     refusal = stage.declined(COMMIT)
     assert refusal.code == "vm-moved"
-    assert "sql01" in refusal.sentence
+    assert "sql01" in refusal.message
 
 
 def test_a_deleted_vm_is_not_committed() -> None:
@@ -153,7 +157,7 @@ def test_nothing_is_committed_to_a_life_that_left(members: tuple[str, ...]) -> N
     gone.view(*members, number=2)
     refusal = gone.declined(COMMIT)
     assert refusal.code == "target-left"
-    assert "node b" in refusal.sentence
+    assert "node b" in refusal.message
 
     going = moving()
     held = going.view("a", "b", "c")
@@ -171,9 +175,9 @@ def test_nothing_is_committed_to_a_life_that_left(members: tuple[str, ...]) -> N
 
 def test_an_abort_leaves_the_vm_with_the_source_under_the_next_epoch() -> None:
     stage = moving()
-    draft = stage.write(Abort(FIRST, "the link broke", seen=SEEN))
+    write_set = stage.write(Abort(FIRST, "the link broke", seen=SEEN))
 
-    vm, row = stage.row(), stage.scene.book.attempts[FIRST]
+    vm, row = stage.row(), stage.state.cache.attempts[FIRST]
     assert (vm.owner, vm.owner_incarnation, vm.epoch, vm.live) == (A, "a-1", 2, True)
     assert (row.decision, row.outcome, row.reason) == (
         Decision.ABORTED,
@@ -181,16 +185,16 @@ def test_an_abort_leaves_the_vm_with_the_source_under_the_next_epoch() -> None:
         "the link broke",
     )
     assert row.rounds == (ROUND,)
-    assert ids_of(draft) == [21502]
+    assert ids_of(write_set) == [21502]
     assert {ATTEMPT_ROW, VM_ROW} <= moving().compared(Abort(FIRST, ""))
 
 
 def test_a_cancel_is_told_from_a_failure() -> None:
     stage = moving()
-    draft = stage.write(Abort(FIRST, "an operator cancelled it", cancelled=True))
+    write_set = stage.write(Abort(FIRST, "an operator cancelled it", cancelled=True))
 
-    assert stage.scene.book.attempts[FIRST].outcome is Outcome.CANCELLED
-    assert ids_of(draft) == [9040]
+    assert stage.state.cache.attempts[FIRST].outcome is Outcome.CANCELLED
+    assert ids_of(write_set) == [9040]
 
 
 def test_an_abort_raises_no_epoch_of_a_vm_that_has_gone_on_without_it() -> None:
@@ -216,10 +220,10 @@ def test_what_is_decided_cannot_be_cancelled(
     refusal = stage.declined(Abort(FIRST, "", cancelled=True, request=ASKER))
 
     assert (refusal.status, refusal.code) == (409, "attempt-decided")
-    assert f"Attempt 1 is {word} already" in refusal.sentence
-    assert Abort(FIRST, "it broke").draft(stage.scene) is None, "nobody asked, nobody is told"
+    assert f"Attempt 1 is {word} already" in refusal.message
+    assert Abort(FIRST, "it broke").prepare(stage.state) is None, "nobody asked, nobody is told"
     unknown = stage.declined(Abort(AttemptId(9), "", request=ASKER))
-    assert (unknown.status, "attempt 9" in unknown.sentence) == (404, True)
+    assert (unknown.status, "attempt 9" in unknown.message) == (404, True)
 
 
 # ---- the end
@@ -232,15 +236,15 @@ def test_closing_completes_the_record_and_frees_the_vm() -> None:
     assert {ATTEMPT_ROW, VM_ROW} <= stage.compared(Close(FIRST, more))
     stage.write(Close(FIRST, more))
 
-    row = stage.scene.book.attempts[FIRST]
-    assert (row.ended_at, row.parts) == (stage.scene.wall, (("resume", 0.002),))
+    row = stage.state.cache.attempts[FIRST]
+    assert (row.ended_at, row.parts) == (stage.state.wall, (("resume", 0.002),))
     assert (stage.row().attempt, stage.row().epoch) == (None, 2)
-    assert stage.scene.book.unclosed == {}
-    assert Close(FIRST, more).draft(stage.scene) is None
+    assert stage.state.cache.unclosed == {}
+    assert Close(FIRST, more).prepare(stage.state) is None
 
 
 def test_an_open_attempt_is_not_closed_and_a_newer_one_keeps_its_vm() -> None:
-    assert Close(FIRST, SEEN).draft(moving().scene) is None
+    assert Close(FIRST, SEEN).prepare(moving().state) is None
 
     stage = moving(decision=Decision.ABORTED, outcome=Outcome.FAILED)
     stage.attempt(2)

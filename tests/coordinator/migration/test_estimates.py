@@ -85,7 +85,7 @@ def test_a_vm_that_is_off_writes_nothing() -> None:
     world.ask(StopVm(SQL))
     world.after(1.0)
 
-    assert declined(world).sentence.startswith("VM sql01 is Offline: nothing is written.")
+    assert declined(world).message.startswith("VM sql01 is Offline: nothing is written.")
 
 
 def test_a_node_that_is_away_is_named() -> None:
@@ -225,8 +225,8 @@ def test_a_drain_of_an_unknown_node_is_refused() -> None:
 
 def foreseeing() -> World:
     world = with_vm(formed())
-    scene = world.core._desk.scene
-    scene.config = replace(scene.config, forecasts=True)
+    state = world.core._context.state
+    state.config = replace(state.config, forecasts=True)
     return world
 
 

@@ -17,7 +17,7 @@ from coordinator.migration.failback import (
 from coordinator.requests import MoveGroup, SetGroup
 from coordinator.store.group_properties import NONE
 from coordinator.store.group_rows import GroupRow, group_key
-from coordinator.txn.context import Desk
+from coordinator.txn.context import CoreContext
 from protocol.names import Verify
 from protocol.processors import PROCESSORS, USUAL
 from tests.coordinator.driver import formed, with_vm
@@ -32,11 +32,11 @@ def on(stage: Stage, owner: str, passed: tuple[str, ...] = (), **settings: Any) 
     row = GroupRow(SQL, tuple(sorted({**dict(ALL_DAY), **settings}.items())))
     row = replace(row, passed=tuple(life(name) for name in passed))
     stage.put(group_key(SQL), row.data())
-    return stage.scene.book.group(SQL)
+    return stage.state.cache.group(SQL)
 
 
 def back_to(stage: Stage, hour: int = 12) -> str | None:
-    return called_back_to(stage.scene, stage.row(), stage.scene.book.group(SQL), hour)
+    return called_back_to(stage.state, stage.row(), stage.state.cache.group(SQL), hour)
 
 
 def test_the_window_for_every_hour_and_every_pair_of_its_ends() -> None:
@@ -52,10 +52,10 @@ def test_the_window_for_every_hour_and_every_pair_of_its_ends() -> None:
 
 
 def test_the_hour_is_the_local_one() -> None:
-    scene = Stage().scene
-    scene.config = replace(scene.config, wall_offset_s=23 * 3600.0, local_offset_s=7200.0)
+    state = Stage().state
+    state.config = replace(state.config, wall_offset_s=23 * 3600.0, local_offset_s=7200.0)
 
-    assert local_hour(scene) == 1
+    assert local_hour(state) == 1
 
 
 def test_a_group_goes_back_to_the_best_owner_that_came_after_it_had_moved() -> None:
@@ -104,20 +104,20 @@ def test_it_stays_without_failback_without_owners_and_outside_its_hours(
 def test_what_runs_is_migrated_and_a_try_that_fails_is_not_repeated_at_once() -> None:
     stage = Stage()
     on(stage, "c")
-    desk = Desk(stage.scene)
+    desk = CoreContext(stage.state)
     failback = Failback(desk)
 
     def plans() -> list[object]:
         failback.tick()
-        return [plan for plan, _ in desk.pen.clear()]
+        return [plan for plan, _ in desk.writer.clear()]
 
     because = "node a, an owner that it prefers, is back"
     back = Open(None, SQL, A, "2008r2", Verify.OFF, because=because)
     assert plans() == [back]
     assert plans() == []
-    stage.scene.now += AGAIN_S
-    for agent in stage.scene.agents:
-        agent.heard_at = stage.scene.now
+    stage.state.now += AGAIN_S
+    for agent in stage.state.agents:
+        agent.heard_at = stage.state.now
     assert plans() == [back]
 
 
@@ -125,10 +125,10 @@ def test_what_is_off_only_changes_hands() -> None:
     stage = Stage()
     on(stage, "c")
     stage.vm(owner="c", on=False, live=False)
-    desk = Desk(stage.scene)
+    desk = CoreContext(stage.state)
     Failback(desk).tick()
 
-    assert [plan for plan, _ in desk.pen.clear()] == [BringBack(SQL, A)]
+    assert [plan for plan, _ in desk.writer.clear()] == [BringBack(SQL, A)]
     stage.write(BringBack(SQL, A))
     assert stage.row().owner == A
     assert back_to(stage) is None

@@ -12,7 +12,7 @@ from coordinator.migration.history import (
     written_before,
 )
 from protocol.messages import Spread, WayAhead, Window
-from protocol.migration_options import Compress, Marking, Travel
+from protocol.migration_options import Compress, Marking, MigrationOptions
 from protocol.names import AttemptId, NetworkName, VmName
 from tests.coordinator.migration.told import PREDICTION, WINDOWS, completed
 from tests.coordinator.stage import SQL, A, B, C, Stage
@@ -21,8 +21,8 @@ MEMORY = 64 << 20
 LIMIT = 118_000_000
 
 
-def ahead(stage: Stage, travel: Travel | None = None) -> WayAhead:
-    return way_ahead(stage.scene, A, B, MEMORY, travel or Travel())
+def ahead(stage: Stage, travel: MigrationOptions | None = None) -> WayAhead:
+    return way_ahead(stage.state, A, B, MEMORY, travel or MigrationOptions())
 
 
 def test_without_any_migration_the_bounds_are_wide_and_say_so() -> None:
@@ -61,7 +61,7 @@ def test_a_limit_makes_the_speed_where_it_is_lower_than_the_wire() -> None:
     stage = Stage()
     completed(stage, 1, speed=2e9)
 
-    way = ahead(stage, Travel(rate_bytes_per_s=LIMIT))
+    way = ahead(stage, MigrationOptions(rate_bytes_per_s=LIMIT))
 
     assert 0.9 * LIMIT < way.wire_bytes_per_s.least < way.wire_bytes_per_s.likely <= LIMIT
     assert way.basis == "the limit of 118 MB/s"
@@ -69,9 +69,9 @@ def test_a_limit_makes_the_speed_where_it_is_lower_than_the_wire() -> None:
 
 def test_what_a_limit_held_down_says_nothing_of_the_wire_but_how_limits_are_used() -> None:
     stage = Stage()
-    completed(stage, 1, speed=0.95 * LIMIT, travel=Travel(rate_bytes_per_s=LIMIT))
+    completed(stage, 1, speed=0.95 * LIMIT, travel=MigrationOptions(rate_bytes_per_s=LIMIT))
 
-    free, held = ahead(stage), ahead(stage, Travel(rate_bytes_per_s=LIMIT))
+    free, held = ahead(stage), ahead(stage, MigrationOptions(rate_bytes_per_s=LIMIT))
 
     assert free.wire_bytes_per_s.most == UNKNOWN_WIRE.most
     assert free.wire_bytes_per_s.least == pytest.approx(0.95 * LIMIT)
@@ -82,7 +82,7 @@ def test_a_limit_above_the_wire_changes_nothing_that_is_likely() -> None:
     stage = Stage()
     completed(stage, 1, speed=50e6)
 
-    way = ahead(stage, Travel(rate_bytes_per_s=LIMIT))
+    way = ahead(stage, MigrationOptions(rate_bytes_per_s=LIMIT))
 
     assert way.wire_bytes_per_s.likely == pytest.approx(50e6)
 
@@ -90,17 +90,17 @@ def test_a_limit_above_the_wire_changes_nothing_that_is_likely() -> None:
 def test_compressed_migrations_are_held_against_compressed_ones() -> None:
     stage = Stage()
     completed(stage, 1, speed=100e6)
-    completed(stage, 2, speed=30e6, travel=Travel(compress=Compress.ZSTD))
+    completed(stage, 2, speed=30e6, travel=MigrationOptions(compress=Compress.ZSTD))
 
     assert ahead(stage).wire_bytes_per_s.likely == pytest.approx(100e6)
-    packed = ahead(stage, Travel(compress=Compress.ZSTD))
+    packed = ahead(stage, MigrationOptions(compress=Compress.ZSTD))
     assert packed.wire_bytes_per_s.likely == pytest.approx(30e6)
 
 
 def test_encrypted_migrations_and_others_say_nothing_of_each_other() -> None:
     stage = Stage()
     completed(stage, 1, speed=900e6)
-    encrypted = Travel(encrypted=True)
+    encrypted = MigrationOptions(encrypted=True)
     assert ahead(stage, encrypted).wire_bytes_per_s == UNKNOWN_ENCRYPTED
 
     completed(stage, 2, speed=200e6, travel=encrypted)
@@ -115,7 +115,7 @@ def test_what_is_paced_or_not_over_or_empty_tells_nothing(fields: dict[str, Any]
     policy = fields.pop("policy", None)
     completed(stage, 1, **fields)
     if policy:
-        row = stage.scene.book.attempts[1]  # type: ignore[index]
+        row = stage.state.cache.attempts[1]  # type: ignore[index]
         stage.put("attempt/000000001", {**row.data(), "policy": policy})
 
     assert ahead(stage).wire_bytes_per_s == UNKNOWN_WIRE
@@ -128,7 +128,7 @@ def test_what_lies_around_is_as_long_as_it_was() -> None:
     way = ahead(stage)
 
     assert way.setup_s.likely == pytest.approx(0.2, rel=0.05)
-    twice = way_ahead(stage.scene, A, C, 64 * MEMORY, Travel())
+    twice = way_ahead(stage.state, A, C, 64 * MEMORY, MigrationOptions())
     assert twice.setup_s.likely > 3 * way.setup_s.likely, "more memory takes longer to make"
 
 
@@ -152,28 +152,30 @@ def test_the_first_round_of_the_last_migration_says_what_the_guest_writes_in_tha
     stage = Stage()
     stage.vm()
     completed(stage, 1, predicted=PREDICTION)
-    first = stage.scene.book.attempts[AttemptId(1)].rounds[0]
+    first = stage.state.cache.attempts[AttemptId(1)].rounds[0]
 
-    known = written_before(stage.scene, SQL)
+    known = written_before(stage.state, SQL)
 
     assert known[:-1] == WINDOWS[:1], "the windows that are shorter, as they were seen"
     assert known[-1] == Window(first.seconds, Spread(100.0, 100.0, 100.0))
-    assert written_before(stage.scene, VmName("other")) == ()
+    assert written_before(stage.state, VmName("other")) == ()
 
 
 def test_marks_that_go_with_the_sending_say_only_what_the_windows_said() -> None:
     stage = Stage()
-    completed(stage, 1, predicted=PREDICTION, travel=Travel(marking=Marking.SENT))
+    completed(stage, 1, predicted=PREDICTION, travel=MigrationOptions(marking=Marking.SENT))
 
-    assert written_before(stage.scene, SQL) == WINDOWS
+    assert written_before(stage.state, SQL) == WINDOWS
 
 
 def test_one_slow_migration_under_a_limit_is_held_against_those_that_used_it() -> None:
     stage = Stage()
     for number, share in enumerate((0.99, 0.7, 0.98), start=1):
-        completed(stage, number, speed=share * LIMIT, travel=Travel(rate_bytes_per_s=LIMIT))
+        completed(
+            stage, number, speed=share * LIMIT, travel=MigrationOptions(rate_bytes_per_s=LIMIT)
+        )
 
-    way = ahead(stage, Travel(rate_bytes_per_s=LIMIT))
+    way = ahead(stage, MigrationOptions(rate_bytes_per_s=LIMIT))
 
     assert way.wire_bytes_per_s.likely == pytest.approx(0.98 * LIMIT)
     assert way.wire_bytes_per_s.least < 0.7 * LIMIT

@@ -16,13 +16,13 @@ CSV = NetworkName("csv")
 def test_a_node_is_limited_and_freed_again() -> None:
     stage = Stage()
 
-    draft = stage.write(SetLimit(ASKER, A, 118_000_000))
-    assert stage.scene.book.nodes[A].migration_rate_bytes_per_s == 118_000_000
-    assert (ids_of(draft), "at most 118MB/s" in draft.notes[0].text) == ([9052], True)
+    write_set = stage.write(SetLimit(ASKER, A, 118_000_000))
+    assert stage.state.cache.nodes[A].migration_rate_bytes_per_s == 118_000_000
+    assert (ids_of(write_set), "at most 118MB/s" in write_set.log_entries[0].text) == ([9052], True)
 
-    draft = stage.write(SetLimit(ASKER, A, 0))
-    assert stage.scene.book.nodes[A].migration_rate_bytes_per_s == 0
-    assert "no limit" in draft.notes[0].text
+    write_set = stage.write(SetLimit(ASKER, A, 0))
+    assert stage.state.cache.nodes[A].migration_rate_bytes_per_s == 0
+    assert "no limit" in write_set.log_entries[0].text
 
 
 @pytest.mark.parametrize(
@@ -36,12 +36,12 @@ def test_a_network_is_limited_without_its_role_and_metric_being_touched() -> Non
     stage = Stage()
     wanted = SetNetwork(CSV, migration_rate_bytes_per_s=10**7)
 
-    draft = stage.write(ChangeNetwork(ASKER, wanted))
+    write_set = stage.write(ChangeNetwork(ASKER, wanted))
 
-    row = stage.scene.book.networks[CSV]
+    row = stage.state.cache.networks[CSV]
     assert (row.role, row.metric, row.migration_rate_bytes_per_s) == (None, None, 10**7)
-    assert "at most 10MB/s" in draft.notes[-1].text
+    assert "at most 10MB/s" in write_set.log_entries[-1].text
     stage.write(ChangeNetwork(ASKER, SetNetwork(CSV, role=3)))
-    assert stage.scene.book.networks[CSV].migration_rate_bytes_per_s == 10**7
+    assert stage.state.cache.networks[CSV].migration_rate_bytes_per_s == 10**7
     refused = stage.declined(ChangeNetwork(ASKER, SetNetwork(CSV, migration_rate_bytes_per_s=5)))
     assert refused.code == "bad-rate"

@@ -11,7 +11,7 @@ from coordinator.properties import Configure
 from coordinator.requests import Declined
 from coordinator.store.network_rows import NetworkRow, network_key
 from coordinator.store.rows import CLUSTER
-from protocol.migration_options import AS_USUAL, Compress, Marking, Travel
+from protocol.migration_options import AS_USUAL, Compress, Marking, MigrationOptions
 from protocol.names import AttemptId, NetworkName, NodeName, Outcome, Personality, Verify
 from tests.coordinator.stage import SQL, A, B, Stage
 
@@ -21,7 +21,7 @@ MB = 10**6
 
 
 def with_places(stage: Stage, places: int) -> Stage:
-    cluster = stage.scene.book.cluster
+    cluster = stage.state.cache.cluster
     assert cluster is not None
     stage.put(CLUSTER, replace(cluster, personality=Personality.R2012).data())
     stage.write(Configure(ASKER, (("MigrationsPerNode", places),)))
@@ -37,8 +37,8 @@ def limited(stage: Stage, network: str, rate_bytes_per_s: int) -> None:
 def test_a_cluster_that_was_never_told_moves_vms_as_protocol_travel_says() -> None:
     stage = Stage()
 
-    assert options.usual(stage.scene.book) == AS_USUAL
-    assert options.places(stage.scene.book) == 1
+    assert options.usual(stage.state.cache) == AS_USUAL
+    assert options.places(stage.state.cache) == 1
 
 
 def test_the_properties_of_the_cluster_are_its_defaults() -> None:
@@ -51,8 +51,8 @@ def test_the_properties_of_the_cluster_are_its_defaults() -> None:
     )
     stage.write(Configure(ASKER, settings))
 
-    usual = options.usual(stage.scene.book)
-    assert usual == Travel(
+    usual = options.usual(stage.state.cache)
+    assert usual == MigrationOptions(
         4,
         Compress.AUTO,
         3,
@@ -62,7 +62,7 @@ def test_the_properties_of_the_cluster_are_its_defaults() -> None:
         downtime_s=0.02,
         encrypted=True,
     )
-    chosen = options.chosen(stage.scene.book, (("streams", 2), ("marking", Marking.SENT)))
+    chosen = options.chosen(stage.state.cache, (("streams", 2), ("marking", Marking.SENT)))
     assert chosen == replace(usual, streams=2, marking=Marking.SENT)
 
 
@@ -81,7 +81,7 @@ def test_a_default_that_nobody_can_carry_out_is_refused(
 ) -> None:
     refusal = Stage().declined(Configure(ASKER, ((name, value),)))
 
-    assert words in refusal.sentence
+    assert words in refusal.message
 
 
 def test_the_least_of_all_limits_counts_and_none_is_none() -> None:
@@ -95,8 +95,8 @@ def test_a_migration_is_as_fast_as_both_its_nodes_allow() -> None:
     stage.node("b", migration_rate_bytes_per_s=50 * MB)
 
     def rate(own: int, *nodes: NodeName) -> int:
-        travel = Travel(rate_bytes_per_s=own)
-        return options.limited(stage.scene, travel, *nodes).rate_bytes_per_s
+        travel = MigrationOptions(rate_bytes_per_s=own)
+        return options.limited(stage.state, travel, *nodes).rate_bytes_per_s
 
     assert rate(0, A, B) == 50 * MB
     assert rate(20 * MB, A, B) == 20 * MB
@@ -109,11 +109,11 @@ def test_where_several_may_go_at_once_each_has_its_share_and_the_limit_is_never_
     stage.node("a", migration_rate_bytes_per_s=90 * MB)
     stage.node("b", migration_rate_bytes_per_s=2 * MB)
     limited(stage, "migration", 60 * MB)
-    scene = stage.scene
+    state = stage.state
 
-    assert options.limited(scene, AS_USUAL, A).rate_bytes_per_s == 30 * MB
-    assert options.limited(scene, AS_USUAL, B).rate_bytes_per_s == 1 * MB, "never below the least"
-    assert options.network_rates(scene) == (("migration", 20 * MB),)
+    assert options.limited(state, AS_USUAL, A).rate_bytes_per_s == 30 * MB
+    assert options.limited(state, AS_USUAL, B).rate_bytes_per_s == 1 * MB, "never below the least"
+    assert options.network_rates(state) == (("migration", 20 * MB),)
 
 
 def test_an_attempt_keeps_the_rates_of_the_moment_when_it_began() -> None:
@@ -125,8 +125,8 @@ def test_an_attempt_keeps_the_rates_of_the_moment_when_it_began() -> None:
     stage.write(Open(ASKER, SQL, B, "2008r2", Verify.OFF, (("streams", 2),)))
 
     stage.node("a", migration_rate_bytes_per_s=1 * MB)
-    row = stage.scene.book.attempts[FIRST]
-    assert row.travel == Travel(streams=2, rate_bytes_per_s=80 * MB)
+    row = stage.state.cache.attempts[FIRST]
+    assert row.travel == MigrationOptions(streams=2, rate_bytes_per_s=80 * MB)
     assert row.rates == (("migration", 60 * MB),)
 
 
@@ -144,12 +144,12 @@ def test_a_choice_that_nobody_can_carry_out_is_refused_and_leaves_its_record(
     stage = Stage()
     stage.vm()
 
-    draft = stage.write(Open(ASKER, SQL, B, "2008r2", Verify.OFF, (choice,)))
+    write_set = stage.write(Open(ASKER, SQL, B, "2008r2", Verify.OFF, (choice,)))
 
-    assert isinstance(draft.answer, Declined)
-    assert (draft.answer.status, draft.answer.code) == (422, "bad-travel")
-    assert words in draft.answer.sentence
-    row = stage.scene.book.attempts[FIRST]
+    assert isinstance(write_set.answer, Declined)
+    assert (write_set.answer.status, write_set.answer.code) == (422, "bad-travel")
+    assert words in write_set.answer.message
+    row = stage.state.cache.attempts[FIRST]
     assert (row.outcome, row.travel) == (Outcome.REFUSED, AS_USUAL)
 
 
@@ -158,4 +158,4 @@ def test_a_network_is_set_back_to_no_limit_by_nought() -> None:
     limited(stage, "csv", 5 * MB)
     limited(stage, "csv", 0)
 
-    assert options.network_rates(stage.scene) == ()
+    assert options.network_rates(stage.state) == ()

@@ -9,7 +9,7 @@ from coordinator.migration.orchestrator import Conductor
 from coordinator.storage.vm.group_disks import HandOver
 from coordinator.store.disk_rows import DiskRow, DiskState, disk_key
 from coordinator.store.rows import vm_key
-from coordinator.txn.context import Desk
+from coordinator.txn.context import CoreContext
 from coordinator.txn.writer import Plan
 from protocol.disks import DiskId, DiskRole
 from protocol.messages import (
@@ -26,7 +26,7 @@ from protocol.messages import (
     RoundRecord,
     ToAgent,
 )
-from protocol.migration_options import Travel
+from protocol.migration_options import MigrationOptions
 from protocol.names import (
     AttemptId,
     ClusterId,
@@ -54,7 +54,7 @@ class Led:
         self.stage = Stage()
         self.stage.vm()
         self.row = self.stage.attempt()
-        self.desk = Desk(self.stage.scene)
+        self.desk = CoreContext(self.stage.state)
         self.conductor = Conductor(self.desk)
 
     def opened(self) -> "Led":
@@ -77,7 +77,7 @@ class Led:
         self.says(node, Consented(*self.head(node), FIRST, SQL, Epoch(epoch)))
 
     def plans(self) -> list[Plan]:
-        return [plan for plan, _ in self.desk.pen.clear()]
+        return [plan for plan, _ in self.desk.writer.clear()]
 
     def orders(self) -> list[ToAgent]:
         sent = [action.message for action in self.desk.out if isinstance(action, Send)]
@@ -105,7 +105,7 @@ def test_the_target_is_asked_first_and_the_source_once_that_one_has_reserved() -
 
 def test_the_source_is_told_how_pages_travel_and_how_fast_on_which_network() -> None:
     led = Led()
-    travel, rates = Travel(streams=2, rate_bytes_per_s=10**8), ((MIGRATION, 10**7),)
+    travel, rates = MigrationOptions(streams=2, rate_bytes_per_s=10**8), ((MIGRATION, 10**7),)
     led.row = led.stage.attempt(travel=travel, rates=rates)
     led.opened()
     (reserve,) = led.orders()
@@ -235,7 +235,7 @@ def test_the_source_tells_the_rest_of_the_record_once_no_guest_waits() -> None:
 
     (close,) = led.plans()
     led.stage.write(close)
-    row = led.stage.scene.book.attempts[FIRST]
+    row = led.stage.state.cache.attempts[FIRST]
     assert (row.rounds, row.verified, row.reason) == ((ROUND,), True, "little left")
     assert (dict(row.parts), row.waited_s) == ({"pause": 0.001, "commit": 0.003}, 0.5)
 
@@ -251,8 +251,8 @@ def test_what_is_known_of_one_that_goes_on_after_its_commit_is_written_at_the_ne
     led.conductor.tick()
     (keep,) = led.plans()
     led.stage.write(keep)
-    assert led.stage.scene.book.attempts[FIRST].rounds == (ROUND,)
-    assert led.stage.scene.book.attempts[FIRST].parts == (("pause", 0.001),)
+    assert led.stage.state.cache.attempts[FIRST].rounds == (ROUND,)
+    assert led.stage.state.cache.attempts[FIRST].parts == (("pause", 0.001),)
     led.conductor.tick()
     assert led.plans() == [], "once, until there is more to keep"
 
@@ -290,7 +290,7 @@ def test_a_target_that_returns_before_it_reserved_is_asked_again() -> None:
 
 def test_a_target_that_does_not_reserve_in_time_ends_the_attempt() -> None:
     led = Led().opened()
-    led.stage.scene.now += led.stage.scene.config.reserve_deadline_s
+    led.stage.state.now += led.stage.state.config.reserve_deadline_s
     led.conductor.tick()
     assert [type(plan) for plan in led.plans()] == [Abort]
 
@@ -336,8 +336,8 @@ def test_an_attempt_that_is_closed_is_forgotten() -> None:
 def with_own_disk(led: Led) -> Led:
     """The VM's files are on a disk that its group has, and that node a has online."""
     disk, volume = DiskId("6001"), VolumeName("Cluster Disk 1")
-    home = replace(led.stage.scene.book.vms[SQL].spec, home=volume)
-    led.stage.put(vm_key(SQL), replace(led.stage.scene.book.vms[SQL], spec=home).data())
+    home = replace(led.stage.state.cache.vms[SQL].spec, home=volume)
+    led.stage.put(vm_key(SQL), replace(led.stage.state.cache.vms[SQL], spec=home).data())
     row = DiskRow(disk, 1, 1 << 30, DiskRole.VM, DiskState.ONLINE, A, life("a"), Epoch(2), volume)
     led.stage.put(disk_key(disk), row.data())
     return led

@@ -17,7 +17,7 @@ def report(
 
 
 def orders(stage: Stage, said: AttemptReport) -> tuple[Decided | StopVm, ...]:
-    return orders_for(stage.scene, LAB, stage.agent("b"), said)
+    return orders_for(stage.state, LAB, stage.agent("b"), said)
 
 
 def aborted(epoch: int) -> Decided:
@@ -29,7 +29,7 @@ def test_an_attempt_that_a_row_keeps_open_is_no_orphan() -> None:
     stage.vm()
     stage.attempt()
 
-    assert not is_orphan(stage.scene, stage.agent("b"), report())
+    assert not is_orphan(stage.state, stage.agent("b"), report())
     assert orders(stage, report()) == ()
 
 
@@ -67,7 +67,7 @@ def test_what_was_decided_already_is_not_decided_again(step: Step) -> None:
 def test_the_memory_of_an_orphan_is_counted_until_it_has_gone() -> None:
     stage = Stage()
     stage.vm()
-    assert owned_bytes(stage.scene) == {A: 64 * MIB}
+    assert owned_bytes(stage.state) == {A: 64 * MIB}
 
     stage.agent("b").orphans[AttemptId(1)] = report()
-    assert owned_bytes(stage.scene) == {A: 64 * MIB, B: 64 * MIB}
+    assert owned_bytes(stage.state) == {A: 64 * MIB, B: 64 * MIB}

@@ -21,7 +21,7 @@ NONE, NOTHING_LESS = Spread(0.0, 0.0, 0.0), Spread(1.0, 1.0, 1.0)
 def row(**fields: Any) -> AttemptRow:
     stage = Stage()
     completed(stage, 1)
-    done = stage.scene.book.attempts[1]  # type: ignore[index]
+    done = stage.state.cache.attempts[1]  # type: ignore[index]
     rounds = (
         RoundRecord(0, 17_000, 0, 70_000_000, 0.7, 1000),
         RoundRecord(1, 1000, 0, 4_000_000, 0.04, 300),

@@ -22,11 +22,11 @@ def test_the_higher_priority_goes_first_then_who_asked_first() -> None:
     stage = Stage()
     for number, priority in enumerate((Priority.LOW, Priority.HIGH, Priority.HIGH), start=1):
         waits(stage, number, SQL, B, priority)
-    book = stage.scene.book
+    cache = stage.state.cache
 
-    assert [row.id for row in queue.in_order(book)] == [2, 3, 1]
-    assert [row.id for row in queue.ahead_of(book, Priority.MEDIUM)] == [2, 3]
-    assert [row.id for row in queue.ahead_of(book, Priority.LOW)] == [2, 3, 1]
+    assert [row.id for row in queue.in_order(cache)] == [2, 3, 1]
+    assert [row.id for row in queue.ahead_of(cache, Priority.MEDIUM)] == [2, 3]
+    assert [row.id for row in queue.ahead_of(cache, Priority.LOW)] == [2, 3, 1]
 
 
 def busy() -> Stage:
@@ -44,14 +44,14 @@ def test_who_waits_for_one_node_keeps_both_from_those_behind_it() -> None:
     waits(stage, 8, WEB, B, Priority.HIGH)
     waits(stage, 9, MAIL, C, Priority.LOW)
 
-    kept = queue.kept_by(stage.scene, queue.in_order(stage.scene.book)[:1])
+    kept = queue.kept_by(stage.state, queue.in_order(stage.state.cache)[:1])
     assert kept == {B: 1, C: 1}
-    looked = list(queue.looked_at(stage.scene, queue.in_order(stage.scene.book), kept=kept - kept))
+    looked = list(queue.looked_at(stage.state, queue.in_order(stage.state.cache), kept=kept - kept))
     (_, first), (_, second) = looked
     assert isinstance(first, Declined)
-    assert "attempt 7" in first.sentence
+    assert "attempt 7" in first.message
     assert isinstance(second, Declined)
-    assert (second.code, "waits before this one" in second.sentence) == ("node-busy", True)
+    assert (second.code, "waits before this one" in second.message) == ("node-busy", True)
 
 
 def test_who_needs_neither_of_its_nodes_goes_past_one_that_waits() -> None:
@@ -64,7 +64,7 @@ def test_who_needs_neither_of_its_nodes_goes_past_one_that_waits() -> None:
     waits(stage, 9, MAIL, NodeName("e"), Priority.LOW)
 
     (_, first), (_, second) = queue.looked_at(
-        stage.scene, queue.in_order(stage.scene.book), queue.kept_by(stage.scene, ())
+        stage.state, queue.in_order(stage.state.cache), queue.kept_by(stage.state, ())
     )
     assert isinstance(first, Declined)
     assert not isinstance(second, Declined)
@@ -76,16 +76,16 @@ def test_who_waits_for_something_else_keeps_nothing() -> None:
     stage.agent("c").vms.clear()
     waits(stage, 8, WEB, D, Priority.HIGH)
 
-    assert queue.kept_by(stage.scene, queue.in_order(stage.scene.book)) == {}
+    assert queue.kept_by(stage.state, queue.in_order(stage.state.cache)) == {}
 
 
 def test_its_record_says_since_when_it_waits_and_from_where_it_would_go() -> None:
     stage = busy()
     row = waits(stage, 8, WEB, B, Priority.HIGH)
 
-    shown = queue.as_attempt(stage.scene, row, "why")
+    shown = queue.as_attempt(stage.state, row, "why")
     assert (shown.source, shown.target, shown.reason) == (C, B, "why")
-    assert shown.queued_s == stage.scene.wall - 90.0
-    assert queue.waiting_for(stage.scene.book, WEB) == row
-    assert queue.waiting_for(stage.scene.book, SQL) is None
+    assert shown.queued_s == stage.state.wall - 90.0
+    assert queue.waiting_for(stage.state.cache, WEB) == row
+    assert queue.waiting_for(stage.state.cache, SQL) is None
     assert A not in (shown.source, shown.target)

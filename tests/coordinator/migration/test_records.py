@@ -6,7 +6,7 @@ from coordinator.migration.attempts import Seen
 from coordinator.migration.records import goodput_bytes_per_s, merged, record_of, with_rounds
 from coordinator.store.rows import AttemptRow
 from protocol.messages import Part, RoundRecord
-from protocol.migration_options import AS_USUAL, Travel
+from protocol.migration_options import AS_USUAL, MigrationOptions
 from protocol.names import NetworkName
 from tests.coordinator.store.test_rows import ATTEMPT
 
@@ -42,7 +42,7 @@ def test_the_rate_of_a_record_is_the_least_limit_also_of_the_network_it_took() -
         return int(record_of(row)["travel"]["rate_bytes_per_s"])
 
     assert rate(row) == 5_000_000
-    assert rate(replace(row, travel=Travel(rate_bytes_per_s=2_000_000))) == 2_000_000
+    assert rate(replace(row, travel=MigrationOptions(rate_bytes_per_s=2_000_000))) == 2_000_000
     assert rate(replace(row, network=None)) == ATTEMPT.travel.rate_bytes_per_s
     assert rate(replace(row, travel=AS_USUAL, rates=())) == 0
 

@@ -6,35 +6,35 @@ import pytest
 
 from coordinator.migration.savings import LOOKED_AT_PAGE_S, SOME_CHANGED, SOME_KEPT, savings
 from protocol.messages import RoundRecord, Savings
-from protocol.migration_options import Compress, Travel
+from protocol.migration_options import Compress, MigrationOptions
 from protocol.names import PAGE_BYTES, VmName
 from tests.coordinator.migration.told import completed
 from tests.coordinator.stage import A, B, Stage
 
 PAGES = (64 << 20) // PAGE_BYTES
-KEPT = Travel(kept=True)
-DELTA = Travel(delta_bytes=64 << 20)
-PACKED = Travel(compress=Compress.ZSTD)
+KEPT = MigrationOptions(kept=True)
+DELTA = MigrationOptions(delta_bytes=64 << 20)
+PACKED = MigrationOptions(compress=Compress.ZSTD)
 
 
 def stage_with_vm(*, image_bytes: int = 64 << 20) -> Stage:
     """On `a`; `b` keeps an image of it."""
     stage = Stage()
     stage.vm()
-    agent = stage.scene.agents.at(B)
+    agent = stage.state.agents.at(B)
     assert agent is not None
-    (name,) = stage.scene.book.vms
+    (name,) = stage.state.cache.vms
     agent.kept = {name: image_bytes}
     return stage
 
 
-def ahead(stage: Stage, travel: Travel) -> Savings | None:
-    (vm,) = stage.scene.book.vms.values()
+def ahead(stage: Stage, travel: MigrationOptions) -> Savings | None:
+    (vm,) = stage.state.cache.vms.values()
     assert vm.owner == A
-    return savings(stage.scene, vm, B, travel)
+    return savings(stage.state, vm, B, travel)
 
 
-def known(stage: Stage, travel: Travel) -> Savings:
+def known(stage: Stage, travel: MigrationOptions) -> Savings:
     found = ahead(stage, travel)
     assert found is not None
     return found
@@ -54,7 +54,7 @@ def rounds(
 
 
 def test_where_every_page_travels_nothing_is_saved() -> None:
-    assert ahead(stage_with_vm(), Travel()) is None
+    assert ahead(stage_with_vm(), MigrationOptions()) is None
 
 
 def test_a_target_without_an_image_of_that_size_has_none_of_the_pages() -> None:
@@ -118,11 +118,14 @@ def test_packing_is_held_against_the_same_packing_only() -> None:
     assert packed is not None
     assert packed.least < 0.4 < packed.most
     assert known(stage, replace(PACKED, level=9)).packed_share is None
-    assert known(stage, Travel(compress=Compress.AUTO)).packed_share is None
+    assert known(stage, MigrationOptions(compress=Compress.AUTO)).packed_share is None
 
 
 def test_whether_packing_pays_is_held_against_a_like_rate() -> None:
-    stage, auto = stage_with_vm(), Travel(compress=Compress.AUTO, rate_bytes_per_s=100_000_000)
+    stage, auto = (
+        stage_with_vm(),
+        MigrationOptions(compress=Compress.AUTO, rate_bytes_per_s=100_000_000),
+    )
     completed(stage, 1, travel=auto, rounds=rounds(0.4))
 
     assert known(stage, replace(auto, rate_bytes_per_s=150_000_000)).packed_share is not None
@@ -139,7 +142,7 @@ def test_another_vm_says_nothing_of_this_one() -> None:
 
 
 def _data(stage: Stage) -> dict[str, object]:
-    (row,) = stage.scene.book.attempts.values()
+    (row,) = stage.state.cache.attempts.values()
     return row.data()
 
 

@@ -19,7 +19,7 @@ from coordinator.requests import (
 )
 from coordinator.store.rows import AttemptRow
 from protocol.messages import Migrate, Reserve
-from protocol.migration_options import Travel
+from protocol.migration_options import MigrationOptions
 from protocol.names import (
     AttemptId,
     Decision,
@@ -127,7 +127,7 @@ def test_a_vm_waits_once_and_what_waiting_does_not_cure_is_refused_at_once() -> 
 
     twice = ask(world, priority=HIGH)
     assert isinstance(twice, Declined)
-    assert (twice.code, "attempt 2" in twice.sentence) == ("vm-queued", True)
+    assert (twice.code, "attempt 2" in twice.message) == ("vm-queued", True)
     unknown = ask(world, Vm("none"))
     assert isinstance(unknown, Declined)
     assert unknown.code == "unknown-vm"
@@ -180,9 +180,9 @@ def test_what_became_impossible_is_refused_when_its_turn_comes(spoil: Any, words
 
 def test_what_is_gone_from_the_queue_does_not_begin() -> None:
     world = busy()
-    assert Begin(AttemptId(9)).draft(world.core._desk.scene) is None
+    assert Begin(AttemptId(9)).prepare(world.core._context.state) is None
     ask(world)
-    assert Begin(AttemptId(2)).draft(world.core._desk.scene) is None, "its node is busy"
+    assert Begin(AttemptId(2)).prepare(world.core._context.state) is None, "its node is busy"
 
 
 # ---- several at once
@@ -214,7 +214,7 @@ def test_with_two_places_a_node_takes_part_in_two_and_refuses_a_third() -> None:
     assert asked[:2] == [Accepted({"attempt": 1}), Accepted({"attempt": 2})]
     third = asked[2]
     assert isinstance(third, Declined)
-    assert (third.code, "takes part in 2 at a time" in third.sentence) == ("node-busy", True)
+    assert (third.code, "takes part in 2 at a time" in third.message) == ("node-busy", True)
     orders = [order for order in world["a"].heard if isinstance(order, Migrate)]
     assert [order.at_once for order in orders] == [2, 2]
     open_rows = [AttemptRow.read(row.value or {}) for row in world.store.range("attempt/")[:2]]
@@ -228,18 +228,18 @@ def test_a_drain_uses_the_places_that_there_are() -> None:
     world.ask(PauseNode(NodeName("a"), True))
     world.after(0.5)
 
-    under_way = world.core._desk.scene.book.unclosed.values()
+    under_way = world.core._context.state.cache.unclosed.values()
     assert [row.vm for row in under_way] == ["vm1", "vm2"]
-    assert {row.travel for row in under_way} == {Travel(streams=3)}
+    assert {row.travel for row in under_way} == {MigrationOptions(streams=3)}
 
 
 def test_an_attempt_that_waited_is_what_was_asked_for() -> None:
     world = busy()
     ask(world, priority=HIGH)
-    queued = world.core._desk.scene.book.queued[AttemptId(2)]
+    queued = world.core._context.state.cache.queued[AttemptId(2)]
     world.ask(CancelAttempt(AttemptId(1)))
     world.after(5.0)
 
-    row = world.core._desk.scene.book.attempts[AttemptId(2)]
+    row = world.core._context.state.cache.attempts[AttemptId(2)]
     assert (row.travel, row.priority, row.verify) == (queued.travel, HIGH, queued.verify)
     assert (row.outcome, replace(row, vm=SQL).vm) == (Outcome.COMPLETED, SQL)

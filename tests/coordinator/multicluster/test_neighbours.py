@@ -24,7 +24,7 @@ from coordinator.requests import (
 from coordinator.storage.disks import queries
 from coordinator.storage.disks.plans import AddDisk
 from coordinator.storage.disks.quorum_disk import why_unfit
-from coordinator.store.cache import Book
+from coordinator.store.cache import StoreCache
 from coordinator.store.disk_rows import DiskRow, disk_key
 from coordinator.store.rows import VIEW, ViewRow
 from coordinator.validation.gathering import in_use
@@ -44,10 +44,10 @@ def another() -> Neighbours:
     stage.put(disk_key(DATA), DiskRow(DATA, 1, 2**30, DiskRole.AVAILABLE).data())
     votes = VoteConfig(1, (), witness=WITNESS, witness_votes=1)
     view = View(ViewNumber(1), (member("c"), member("d")), votes)
-    stage.put(VIEW, ViewRow(view, view, stage.scene.term).data())
+    stage.put(VIEW, ViewRow(view, view, stage.state.term).data())
     row = stage.vm(SQL, owner="c")
     stage.put(f"vm/{SQL}", replace(row, spec=replace(SERVICE, address="10.0.1.254")).data())
-    return neighbours([stage.scene.book, Book()])
+    return neighbours([stage.state.cache, StoreCache()])
 
 
 def test_all_that_a_cluster_has_is_known_by_its_name() -> None:
@@ -61,34 +61,34 @@ def test_all_that_a_cluster_has_is_known_by_its_name() -> None:
 
 def test_a_node_of_another_cluster_is_not_taken() -> None:
     stage = Stage("ab")
-    stage.scene.neighbours = another()
+    stage.state.neighbours = another()
 
-    refusal = Join(RequestId(1), D).draft(stage.scene)
+    refusal = Join(RequestId(1), D).prepare(stage.state)
 
     assert isinstance(refusal, Declined)
-    assert (refusal.code, "the cluster test" in refusal.sentence) == ("node-taken", True)
+    assert (refusal.code, "the cluster test" in refusal.message) == ("node-taken", True)
 
 
 def test_a_disk_of_another_cluster_is_neither_added_nor_a_witness_nor_tested() -> None:
     stage = Stage("ab")
-    stage.scene.neighbours = another()
+    stage.state.neighbours = another()
 
     for disk in (DATA, QUORUM):
-        refusal = AddDisk(RequestId(1), disk).draft(stage.scene)
+        refusal = AddDisk(RequestId(1), disk).prepare(stage.state)
         assert isinstance(refusal, Declined)
         assert refusal.code == "disk-in-use"
-        assert disk not in queries.available(stage.scene)
-        assert in_use(stage.scene)[disk] == "a disk of the cluster test"
-    witness = why_unfit(stage.scene, replace(WITNESS, path=witness_path(DATA)))
+        assert disk not in queries.available(stage.state)
+        assert in_use(stage.state)[disk] == "a disk of the cluster test"
+    witness = why_unfit(stage.state, replace(WITNESS, path=witness_path(DATA)))
     assert witness is not None
     assert witness.code == "disk-in-use"
 
 
 def test_a_cluster_is_not_renamed_to_what_another_one_is_called() -> None:
     stage = Stage("ab")
-    stage.scene.neighbours = Neighbours(names=("c2",))
+    stage.state.neighbours = Neighbours(names=("c2",))
 
-    refusal = Configure(RequestId(1), (("Name", "C2"),)).draft(stage.scene)
+    refusal = Configure(RequestId(1), (("Name", "C2"),)).prepare(stage.state)
 
     assert isinstance(refusal, Declined)
     assert refusal.code == "cluster-exists"
@@ -96,7 +96,7 @@ def test_a_cluster_is_not_renamed_to_what_another_one_is_called() -> None:
 
 def test_no_two_vms_have_one_address_whatever_their_clusters() -> None:
     stage = stage_on("10.0.1.0/24")
-    stage.scene.neighbours = another()
+    stage.state.neighbours = another()
 
     assert given(stage) == "10.0.1.253"
 

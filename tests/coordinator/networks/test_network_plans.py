@@ -38,7 +38,7 @@ def order(*names: str, exclude: tuple[str, ...] = ()) -> OrderMigration:
 
 
 def metrics(stage: Stage) -> dict[str, tuple[int, bool]]:
-    return {n.name: (n.metric, n.auto_metric) for n in networks_of(stage.scene)}
+    return {n.name: (n.metric, n.auto_metric) for n in networks_of(stage.state)}
 
 
 # ---- automatic metrics
@@ -86,7 +86,7 @@ def test_a_row_of_a_network_that_is_not_configured_any_more_says_nothing() -> No
     stage = Stage()
     stage.write(change("csv", metric=5))
 
-    assert effective(NETWORKS[1:], stage.scene.book.networks) == NETWORKS[1:]
+    assert effective(NETWORKS[1:], stage.state.cache.networks) == NETWORKS[1:]
 
 
 # ---- what is refused
@@ -113,7 +113,7 @@ def test_what_is_wrong_is_said_in_a_sentence_and_nothing_is_written(
 ) -> None:
     refusal = Stage().declined(plan)
 
-    assert (refusal.code, words in refusal.sentence) == (code, True), refusal
+    assert (refusal.code, words in refusal.message) == (code, True), refusal
 
 
 @pytest.mark.parametrize("metric", [1, METRIC_MAX])
@@ -136,7 +136,7 @@ def test_the_last_network_for_the_cluster_stays() -> None:
     refusal = stage.declined(change("migration", role=0))
 
     assert (refusal.status, refusal.code) == (409, "last-cluster-network")
-    assert "5066" in refusal.sentence
+    assert "5066" in refusal.message
 
 
 def test_the_last_network_on_which_two_nodes_reach_each_other_stays() -> None:
@@ -149,23 +149,23 @@ def test_the_last_network_on_which_two_nodes_reach_each_other_stays() -> None:
 
     refusal = stage.declined(change("csv", role=0))
 
-    assert "nodes a and b reach each other (code 5066)" in refusal.sentence
+    assert "nodes a and b reach each other (code 5066)" in refusal.message
     stage.write(change("migration", role=0))
 
 
 def test_a_network_of_role_0_leaves_the_view_and_comes_back_with_its_role() -> None:
     stage = Stage()
-    assert readdressed(stage.scene) is None
+    assert readdressed(stage.state) is None
 
     stage.write(change("csv", role=0))
     view = rows_of(stage.draft(Readdress()))[VIEW]
     assert all(CSV not in dict(member["addresses"]) for member in view["members"])
     assert [m["incarnation"] for m in view["members"]] == ["a-1", "b-1", "c-1"]
     assert ids_of(stage.write(Readdress())) == []
-    assert readdressed(stage.scene) is None  # it is still to hold
+    assert readdressed(stage.state) is None  # it is still to hold
 
     stage.write(change("csv", role=1))
-    assert Readdress().draft(stage.scene) is None
+    assert Readdress().prepare(stage.state) is None
 
 
 def addresses_proposed(world: World) -> set[str]:
@@ -194,16 +194,16 @@ def test_agents_hear_of_a_network_that_is_closed_and_opened_while_the_cluster_ru
 
 def tried(stage: Stage) -> list[str]:
     a, b = stage.agent("a").as_member(), stage.agent("b").as_member()
-    return list(migration_networks(stage.scene, a, b))
+    return list(migration_networks(stage.state, a, b))
 
 
 def test_one_order_counts_for_the_next_migration_of_any_vm() -> None:
     stage = Stage()
     assert tried(stage) == ["migration", "management", "csv"]
 
-    draft = stage.write(order("management", "csv"))
+    write_set = stage.write(order("management", "csv"))
     assert tried(stage) == ["management", "csv"]
-    assert "management, csv" in draft.notes[0].text
+    assert "management, csv" in write_set.log_entries[0].text
 
     stage.write(order(exclude=("migration",)))
     assert tried(stage) == ["management", "csv"]
@@ -226,21 +226,21 @@ def test_the_answer_tells_the_order_and_warns_where_csv_shares_it() -> None:
 
 def test_warnings_name_a_gateway_a_lone_network_and_role_0() -> None:
     stage = Stage()
-    stage.scene.config = _with_gateway(stage)
+    stage.state.config = _with_gateway(stage)
 
     stage.write(order("management"))
-    warnings = order("management").answer(stage.scene)["warnings"]
+    warnings = order("management").answer(stage.state)["warnings"]
     assert ["default gateway" in warnings[0], "only one" in warnings[1]] == [True, True]
 
     stage.write(change("csv", role=0))
     stage.write(order("migration", "csv"))
-    warnings = order().answer(stage.scene)["warnings"]
+    warnings = order().answer(stage.state)["warnings"]
     assert any("Network csv has role 0" in warning for warning in warnings)
 
 
 def _with_gateway(stage: Stage) -> Any:
     networks = (*NETWORKS[:2], replace(NETWORKS[2], gateway=True))
-    return replace(stage.scene.config, networks=networks)
+    return replace(stage.state.config, networks=networks)
 
 
 # ---- what outlives a leader, and who begins with a closed network
@@ -265,9 +265,9 @@ def test_another_leader_reads_what_was_set() -> None:
 def test_a_network_that_is_configured_with_role_0_is_in_no_view() -> None:
     stage = Stage()
     closed = (replace(NETWORKS[0], role=0), *NETWORKS[1:])
-    stage.scene.config = replace(stage.scene.config, networks=closed)
+    stage.state.config = replace(stage.state.config, networks=closed)
 
-    member = as_member(stage.scene, stage.agent("a"))
+    member = as_member(stage.state, stage.agent("a"))
 
     assert {network for network, _ in member.endpoint.addresses} == {COPY, LAN}
     assert tried(stage) == ["management", "migration"]  # by metric; the lowest left carries CSV
@@ -275,15 +275,15 @@ def test_a_network_that_is_configured_with_role_0_is_in_no_view() -> None:
 
 def test_a_node_that_is_only_on_closed_networks_is_not_taken_in() -> None:
     world = World("ab")
-    scene = world.core._desk.scene
-    scene.config = replace(scene.config, networks=tuple(replace(n, role=0) for n in NETWORKS))
+    state = world.core._context.state
+    state.config = replace(state.config, networks=tuple(replace(n, role=0) for n in NETWORKS))
     world.begin()
     world.connect()
 
     refusal = world.ask(FormCluster("test", (NodeName("a"), NodeName("b")), TIMING))
 
     assert isinstance(refusal, Declined)
-    assert (refusal.code, "1569" in refusal.sentence) == ("no-cluster-network", True)
+    assert (refusal.code, "1569" in refusal.message) == ("no-cluster-network", True)
 
 
 def test_a_migration_that_is_told_to_may_use_a_network_of_role_0() -> None:

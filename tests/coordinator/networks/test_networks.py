@@ -9,7 +9,7 @@ from coordinator.connectivity.agents import Agent
 from coordinator.networks.interfaces import NetworkState
 from coordinator.networks.networks import conditions, default_order, migration_networks
 from coordinator.store.network_rows import with_automatic_metrics
-from coordinator.txn.state import Scene
+from coordinator.txn.state import CoreState
 from protocol.messages import RouteReport
 from protocol.names import NetworkName, NodeName
 from tests.coordinator.driver import World, formed
@@ -20,8 +20,8 @@ COPY = NetworkName("migration")
 CSV = NetworkName("csv")
 
 
-def scene_of(world: World) -> Scene:
-    return world.core._desk.scene
+def scene_of(world: World) -> CoreState:
+    return world.core._context.state
 
 
 def agent(world: World, name: str) -> Agent:
@@ -63,11 +63,11 @@ def test_only_networks_that_both_nodes_are_on_are_tried() -> None:
 
 def test_an_order_that_was_set_is_kept_and_what_is_excluded_is_left_out() -> None:
     world = formed("ab")
-    scene = scene_of(world)
-    scene.config = replace(scene.config, migration_order=(CSV, LAN, COPY), migration_exclude=(LAN,))
+    state = scene_of(world)
+    state.config = replace(state.config, migration_order=(CSV, LAN, COPY), migration_exclude=(LAN,))
     a, b = agent(world, "a"), agent(world, "b")
 
-    assert migration_networks(scene, a.as_member(), b.as_member()) == (CSV, COPY)
+    assert migration_networks(state, a.as_member(), b.as_member()) == (CSV, COPY)
 
 
 def state_of(world: World, network: NetworkName) -> NetworkState:

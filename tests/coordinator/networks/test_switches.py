@@ -21,7 +21,7 @@ def stage() -> Stage:
         agent = stage.agent(node)
         agent.hello = replace(agent.hello, switches=names)
     stage.vm(SQL, owner="a")
-    row = replace(stage.scene.book.vms[SQL], spec=ON_EXTERNAL)
+    row = replace(stage.state.cache.vms[SQL], spec=ON_EXTERNAL)
     stage.put(f"vm/{SQL}", row.data())
     return stage
 
@@ -34,11 +34,11 @@ def lose(stage: Stage, node: str) -> None:
 def test_a_migration_to_a_node_without_the_switch_is_refused_and_told_where_one_is(
     stage: Stage,
 ) -> None:
-    refusal = admission.migration_target(stage.scene, SQL, C)
+    refusal = admission.migration_target(stage.state, SQL, C)
 
     assert isinstance(refusal, Declined)
     assert (refusal.status, refusal.code) == (409, "no-switch")
-    assert refusal.sentence == (
+    assert refusal.message == (
         "Node c has no virtual switch 'external', which VM sql01 is on (21502): "
         "make one of that name there, or choose a or b."
     )
@@ -46,7 +46,7 @@ def test_a_migration_to_a_node_without_the_switch_is_refused_and_told_where_one_
 
 def test_a_migration_goes_to_a_node_that_has_the_switch_asked_or_chosen(stage: Stage) -> None:
     for target in (B, None):
-        found = admission.migration_target(stage.scene, SQL, target)
+        found = admission.migration_target(stage.state, SQL, target)
         assert not isinstance(found, Declined)
         assert found[1] == B
 
@@ -55,21 +55,21 @@ def test_where_no_other_node_has_the_switch_the_reason_is_the_switch_and_not_mem
     stage: Stage,
 ) -> None:
     lose(stage, "b")
-    refusal = admission.migration_target(stage.scene, SQL, None)
+    refusal = admission.migration_target(stage.state, SQL, None)
 
     assert isinstance(refusal, Declined)
     assert refusal.code == "no-switch"
-    assert "no other node has a virtual switch 'external'" in refusal.sentence
+    assert "no other node has a virtual switch 'external'" in refusal.message
 
 
 def test_a_failover_passes_by_the_nodes_without_the_switch(stage: Stage) -> None:
     stage.die("a")
-    assert place_for(stage.scene, stage.scene.book.vms[SQL]) == B
+    assert place_for(stage.state, stage.state.cache.vms[SQL]) == B
 
     lose(stage, "b")
-    vm = stage.scene.book.vms[SQL]
-    assert place_for(stage.scene, vm) is None
-    assert without_place(stage.scene, vm) == (
+    vm = stage.state.cache.vms[SQL]
+    assert place_for(stage.state, vm) is None
+    assert without_place(stage.state, vm) == (
         "no node has a virtual switch 'external', which it is on"
     )
 
@@ -78,19 +78,19 @@ def test_a_new_vm_is_placed_where_its_switch_is_and_refused_where_it_is_not(stag
     on_dmz = replace(ON_EXTERNAL, switch="dmz")
     for wanted in (None, B, C):
         body = CreateVm(WEB, on_dmz, wanted, True, False, "")
-        assert vm_checks.node_for_new_vm(stage.scene, body) in {B, C}
-    refusal = vm_checks.node_for_new_vm(stage.scene, CreateVm(WEB, on_dmz, A, True, False, ""))
+        assert vm_checks.node_for_new_vm(stage.state, body) in {B, C}
+    refusal = vm_checks.node_for_new_vm(stage.state, CreateVm(WEB, on_dmz, A, True, False, ""))
     assert isinstance(refusal, Declined)
-    assert "Node a has no virtual switch 'dmz'" in refusal.sentence
+    assert "Node a has no virtual switch 'dmz'" in refusal.message
     nowhere = replace(ON_EXTERNAL, switch="none")
-    refusal = vm_checks.node_for_new_vm(stage.scene, CreateVm(WEB, nowhere, None, True, False, ""))
+    refusal = vm_checks.node_for_new_vm(stage.state, CreateVm(WEB, nowhere, None, True, False, ""))
     assert isinstance(refusal, Declined)
-    assert refusal.sentence == (
+    assert refusal.message == (
         "VM web01 can go nowhere: no node has a virtual switch 'none', which it is on (21502): "
         "make one of that name elsewhere."
     )
 
 
 def test_a_vm_that_is_on_no_switch_goes_anywhere(stage: Stage) -> None:
-    assert switches.without(stage.scene, spec()) == set()
-    assert switches.check(stage.scene, C, SQL, spec()) is None
+    assert switches.without(stage.state, spec()) == set()
+    assert switches.check(stage.state, C, SQL, spec()) is None

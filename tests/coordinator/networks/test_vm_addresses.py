@@ -17,7 +17,7 @@ def stage_on(subnet: str, *, addresses: str = "10.0.1.{}", role: int = 3) -> Sta
     """Two nodes on a network for clients, which comes behind one that is not."""
     stage = Stage("ab")
     networks = (Network(INNER, "10.0.9.0/24", 1, 1000), Network(LAN, subnet, role, 10000))
-    stage.scene.config = replace(stage.scene.config, networks=networks)
+    stage.state.config = replace(stage.state.config, networks=networks)
     for number, node in enumerate("ab", start=1):
         agent = stage.agent(node)
         endpoint = replace(agent.hello.endpoint, addresses=((LAN, addresses.format(number)),))
@@ -26,30 +26,30 @@ def stage_on(subnet: str, *, addresses: str = "10.0.1.{}", role: int = 3) -> Sta
 
 
 def given(stage: Stage, wanted: VmSpec = SERVICE) -> str:
-    found = with_address(stage.scene, wanted)
+    found = with_address(stage.state, wanted)
     assert not isinstance(found, Declined), found
     return found.address
 
 
 def refused(stage: Stage, wanted: VmSpec = SERVICE) -> str:
-    found = with_address(stage.scene, wanted)
+    found = with_address(stage.state, wanted)
     assert isinstance(found, Declined)
-    return found.sentence
+    return found.message
 
 
 def test_a_service_gets_the_highest_address_that_no_vm_has() -> None:
     stage = stage_on("10.0.1.0/24")
     assert given(stage) == "10.0.1.254"
     stage.vm(SQL, owner="a")
-    row = replace(stage.scene.book.vms[SQL], spec=replace(SERVICE, address="10.0.1.254"))
+    row = replace(stage.state.cache.vms[SQL], spec=replace(SERVICE, address="10.0.1.254"))
     stage.put(f"vm/{SQL}", row.data())
     assert given(stage) == "10.0.1.253"
 
 
 def test_where_a_relay_has_the_clients_it_is_an_address_that_is_the_relays() -> None:
     stage = stage_on("10.0.1.0/24", addresses="127.9.1.{}")
-    networks = tuple(replace(one, vms="127.9.101.0/24") for one in stage.scene.config.networks)
-    stage.scene.config = replace(stage.scene.config, networks=networks)
+    networks = tuple(replace(one, vms="127.9.101.0/24") for one in stage.state.config.networks)
+    stage.state.config = replace(stage.state.config, networks=networks)
     assert given(stage) == "127.9.101.254"
 
 

@@ -79,7 +79,7 @@ def test_half_of_the_nodes_do_not_lead_while_another_holds_the_witness() -> None
     assert not second.core.leads
     answer = second.ask(StartVm(VmName("sql01")))
     assert isinstance(answer, Declined)
-    assert "none of these nodes holds the witness Disk 1" in answer.sentence
+    assert "none of these nodes holds the witness Disk 1" in answer.message
 
     register(second).holder = None  # what its holder promised has run out
     second.after(TIMING.arbitration_max_s + 1)
@@ -222,7 +222,7 @@ def test_a_witness_that_somebody_cannot_reach_is_told_of_once() -> None:
 
 def test_a_view_holds_with_the_witness_only_when_it_has_written_the_view_down() -> None:
     world = pair()
-    scene = world.core._desk.scene
+    state = world.core._context.state
     world["a"].acks = False
     number = world.row("view")["number"]
     world["b"].reborn()
@@ -231,9 +231,9 @@ def test_a_view_holds_with_the_witness_only_when_it_has_written_the_view_down() 
     assert world.row("view")["number"] > number
     assert world.row("view")["held"] is False, "b is one of three, and a has not acknowledged"
 
-    agent = scene.agents.at(A)
+    agent = state.agents.at(A)
     assert agent is not None
-    agent.acked = scene.book.view.view.number  # type: ignore[union-attr]
+    agent.acked = state.cache.view.view.number  # type: ignore[union-attr]
     world.after(1)
     assert world.row("view")["held"] is True
 
@@ -259,25 +259,25 @@ def test_a_witness_that_only_the_old_votes_count_is_taken_so_that_the_new_ones_h
 
 def test_an_acknowledgement_with_another_witness_is_none_of_the_old_ones() -> None:
     world = lab("abcd", NODES_DISK, DISK)
-    scene = world.core._desk.scene
-    row = scene.book.view
+    state = world.core._context.state
+    row = state.cache.view
     assert row is not None
     other = replace(row.view.votes, index=2, witness=replace(DISK, name="Disk 2", path="/san/2"))
-    agent = scene.agents.at(A)
+    agent = state.agents.at(A)
     assert agent is not None
     agent.acked_with_witness = ViewNumber(row.view.number + 1)
 
-    assert holders(scene, row.view.votes) == {A}
-    assert holders(scene, other) == set()
+    assert holders(state, row.view.votes) == {A}
+    assert holders(state, other) == set()
 
 
 def test_the_witness_counts_with_those_who_hold_it() -> None:
     world = lab("abcd", NODES_DISK, DISK)
-    scene = world.core._desk.scene
+    state = world.core._context.state
 
-    assert have_quorum(scene, {A, B})
-    assert not have_quorum(scene, {B, C})
-    assert have_quorum(scene, {B, C, D})
+    assert have_quorum(state, {A, B})
+    assert not have_quorum(state, {B, C})
+    assert have_quorum(state, {B, C, D})
 
 
 # ---- whom to ask

@@ -183,7 +183,7 @@ def test_a_witness_at_a_nodes_address_is_refused() -> None:
     ]
     answer = told(world, SetQuorum(NODES_SHARE, replace(SHARE, path=f"//{address}/w")))
 
-    assert "on node a" in answer.sentence
+    assert "on node a" in answer.message
 
 
 # ---- changing them
@@ -224,7 +224,7 @@ def test_one_change_at_a_time_and_none_in_the_calm_after_it() -> None:
 
 def test_a_disk_becomes_the_only_voter_once_a_node_has_shown_that_it_holds_it() -> None:
     world = lab("abc")
-    assert "NodeAndDiskMajority" in told(world, SetQuorum(DISK_ONLY, DISK)).sentence
+    assert "NodeAndDiskMajority" in told(world, SetQuorum(DISK_ONLY, DISK)).message
     assert isinstance(world.ask(SetQuorum(NODES_DISK, DISK)), Accepted)
     world.after(8)
 
@@ -247,7 +247,7 @@ def test_a_witness_that_nobody_holds_yet_does_not_help_a_change_through() -> Non
     answer = told(world, SetQuorum(NODES_DISK, DISK))
 
     assert (answer.status, answer.code) == (409, "quorum-would-be-lost")
-    assert "5954" in answer.sentence
+    assert "5954" in answer.message
 
 
 def test_a_weight_is_taken_and_given_back() -> None:
@@ -271,7 +271,7 @@ def test_weights_that_are_none_or_would_lose_the_quorum_are_refused() -> None:
     world.after(15)
     answer = told(world, SetWeight(A, 0))
     assert answer.code == "quorum-would-be-lost", "b would be one of two"
-    assert "5954" in answer.sentence
+    assert "5954" in answer.message
 
     only = lab("ab", DISK_ONLY, DISK)
     assert told(only, SetWeight(A, 0)).code == "disk-only"
@@ -282,34 +282,34 @@ def test_weights_that_are_none_or_would_lose_the_quorum_are_refused() -> None:
 
 def test_a_node_is_not_let_go_where_the_rest_would_be_too_few() -> None:
     world = lab("abc")
-    scene = world.core._desk.scene
-    assert would_lose_quorum(scene, C) is None
-    assert would_lose_quorum(scene, C, evict=True) is None
+    state = world.core._context.state
+    assert would_lose_quorum(state, C) is None
+    assert would_lose_quorum(state, C, evict=True) is None
     world.die("c")
     world.after(15)
 
-    assert would_lose_quorum(scene, C) is None, "it has gone already"
-    assert would_lose_quorum(scene, C, evict=True) is None
-    stopped = would_lose_quorum(scene, B)
+    assert would_lose_quorum(state, C) is None, "it has gone already"
+    assert would_lose_quorum(state, C, evict=True) is None
+    stopped = would_lose_quorum(state, B)
     assert stopped is not None
     assert stopped.code == "quorum-would-be-lost"
-    evicted = would_lose_quorum(scene, B, evict=True)
+    evicted = would_lose_quorum(state, B, evict=True)
     assert evicted is not None
-    assert "5939" in evicted.sentence
-    assert "weight" not in evicted.sentence, "it would not be let go then, either"
+    assert "5939" in evicted.message
+    assert "weight" not in evicted.message, "it would not be let go then, either"
 
 
 def test_one_of_two_is_let_go_once_it_has_no_weight_and_the_refusal_says_so() -> None:
     world = lab("ab")
-    scene = world.core._desk.scene
-    refusal = would_lose_quorum(scene, B, evict=True)
+    state = world.core._context.state
+    refusal = would_lose_quorum(state, B, evict=True)
     assert refusal is not None
-    assert "weight to 0" in refusal.sentence
+    assert "weight to 0" in refusal.message
     assert isinstance(world.ask(SetWeight(B, 0)), Accepted)
     world.after(8)
 
-    assert would_lose_quorum(scene, B, evict=True) is None
-    assert would_lose_quorum(scene, B) is None
+    assert would_lose_quorum(state, B, evict=True) is None
+    assert would_lose_quorum(state, B) is None
 
 
 def test_from_disk_only_the_refusal_names_the_way() -> None:
@@ -317,15 +317,15 @@ def test_from_disk_only_the_refusal_names_the_way() -> None:
     assert isinstance(world.ask(SetQuorum(DISK_ONLY, DISK)), Accepted)
     world.after(8)
 
-    assert "NodeAndDiskMajority with the same disk" in told(world, SetQuorum(NODES, None)).sentence
+    assert "NodeAndDiskMajority with the same disk" in told(world, SetQuorum(NODES, None)).message
 
 
 def test_a_witness_that_is_held_lets_one_of_two_go_and_never_the_last() -> None:
     world = lab("ab", NODES_DISK, DISK)
-    scene = world.core._desk.scene
-    assert would_lose_quorum(scene, A) is None
-    assert would_lose_quorum(scene, B) is None
+    state = world.core._context.state
+    assert would_lose_quorum(state, A) is None
+    assert would_lose_quorum(state, B) is None
     world.die("b")
     world.after(15)
 
-    assert would_lose_quorum(scene, A) is not None
+    assert would_lose_quorum(state, A) is not None

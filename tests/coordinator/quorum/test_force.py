@@ -43,7 +43,7 @@ def test_without_an_oath_the_answer_says_what_must_be_sworn() -> None:
     answer = refused(world, ForceQuorum((A, B), oath=False))
 
     assert (answer.status, answer.code) == (409, "oath-missing")
-    assert "c, d, e" in answer.sentence
+    assert "c, d, e" in answer.message
     assert not world.core.leads
 
 

@@ -65,10 +65,10 @@ def test_a_dynamic_witness_votes_only_beside_an_even_number_of_nodes() -> None:
 
 def test_who_goes_without_a_vote_can_be_named() -> None:
     world = lab("abc", personality=Personality.R2012)
-    scene = world.core._desk.scene
-    assert scene.book.cluster is not None
-    named = replace(scene.book.cluster, properties=(("LowerQuorumPriorityNodeID", 1),))
-    scene.book.learn(CLUSTER, scene.book.revision(CLUSTER), named.data())
+    state = world.core._context.state
+    assert state.cache.cluster is not None
+    named = replace(state.cache.cluster, properties=(("LowerQuorumPriorityNodeID", 1),))
+    state.cache.apply(CLUSTER, state.cache.revision(CLUSTER), named.data())
     world.die("c")
     world.after(25)
 
@@ -77,10 +77,10 @@ def test_who_goes_without_a_vote_can_be_named() -> None:
 
 def test_dynamic_quorum_can_be_switched_off() -> None:
     world = lab("abc", personality=Personality.R2012)
-    scene = world.core._desk.scene
-    assert scene.book.cluster is not None
-    off = replace(scene.book.cluster, properties=(("DynamicQuorum", 0),))
-    scene.book.learn(CLUSTER, scene.book.revision(CLUSTER), off.data())
+    state = world.core._context.state
+    assert state.cache.cluster is not None
+    off = replace(state.cache.cluster, properties=(("DynamicQuorum", 0),))
+    state.cache.apply(CLUSTER, state.cache.revision(CLUSTER), off.data())
     world.die("c")
     world.after(25)
 

@@ -19,7 +19,7 @@ def voting(
     stage = Stage(names)
     votes = tuple((NodeName(name), 1) for name in names)
     config = replace(VoteConfig(index, votes, mode, DISK, witness_votes=1), **fields)
-    row = stage.scene.book.view
+    row = stage.state.cache.view
     assert row is not None
     view = replace(row.view, votes=config)
     stage.put(VIEW, ViewRow(view, view, row.term).data())
@@ -35,7 +35,7 @@ def test_a_witness_that_a_heard_node_holds_is_counted_with_its_holder() -> None:
     finds(stage, "a", WitnessState.OTHER)
     finds(stage, "b", WitnessState.HELD)
 
-    data = quorum_data(stage.scene, leads=True)
+    data = quorum_data(stage.state, leads=True)
 
     assert (data["votes"], data["present"], data["needed"], data["may_fail"]) == (5, 5, 3, 2)
     assert data["witness"] == {
@@ -66,7 +66,7 @@ def test_a_witness_that_nobody_heard_holds_is_not_counted(
     for node, state in zip("abcd", found, strict=False):
         finds(stage, node, state)
 
-    data = quorum_data(stage.scene, leads=True)
+    data = quorum_data(stage.state, leads=True)
 
     assert (data["present"], data["witness"]["state"]) == (4, shown)
     assert (data["witness"]["holder"], data["witness"]["counted"]) == (None, False)
@@ -78,7 +78,7 @@ def test_a_holder_that_is_not_heard_does_not_count_nor_its_witness() -> None:
     stage.die("a")
     stage.die("b")
 
-    data = quorum_data(stage.scene, leads=False)
+    data = quorum_data(stage.state, leads=False)
 
     assert (data["present"], data["has_quorum"], data["may_fail"]) == (2, False, 0)
     assert [voter["counted"] for voter in data["nodes"]] == [False, False, True, True]
@@ -89,7 +89,7 @@ def test_a_witness_taken_out_of_the_sum_counts_nothing_even_when_it_is_held() ->
     stage, _ = voting(witness_votes=0)
     finds(stage, "a", WitnessState.HELD)
 
-    data = quorum_data(stage.scene, leads=True)
+    data = quorum_data(stage.state, leads=True)
 
     assert (data["votes"], data["present"], data["witness"]["counted"]) == (4, 4, False)
 
@@ -97,7 +97,7 @@ def test_a_witness_taken_out_of_the_sum_counts_nothing_even_when_it_is_held() ->
 def test_a_forced_quorum_says_so() -> None:
     stage, _ = voting(votes=((NodeName("a"), 1),), witness_votes=0, forced=True)
 
-    data = quorum_data(stage.scene, leads=True)
+    data = quorum_data(stage.state, leads=True)
 
     assert (data["forced"], data["votes"], data["needed"]) == (True, 1, 1)
     assert glance(data)["forced"] is True
@@ -105,12 +105,12 @@ def test_a_forced_quorum_says_so() -> None:
 
 def test_a_change_that_does_not_hold_yet_is_pending_and_the_old_votes_are_shown() -> None:
     stage = Stage("abc")
-    row = stage.scene.book.view
+    row = stage.state.cache.view
     assert row is not None
     more = replace(row.view.votes, index=2, mode=QuorumMode.NODE_AND_DISK, witness=DISK)
     stage.put(VIEW, ViewRow(replace(row.view, votes=more), row.view, row.term, True).data())
 
-    data = quorum_data(stage.scene, leads=True)
+    data = quorum_data(stage.state, leads=True)
 
     assert (data["pending"], data["mode"], data["index"]) == (True, "NodeMajority", 1)
 

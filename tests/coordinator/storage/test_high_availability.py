@@ -42,7 +42,7 @@ def test_to_move_it_is_refused_with_one_sentence(request_: Request) -> None:
 
     assert isinstance(refusal, Declined)
     assert (refusal.status, refusal.code) == (409, "not-highly-available")
-    assert refusal.sentence == (
+    assert refusal.message == (
         "VM sql01 is not on shared storage, so it is not highly available and stays on node a:"
         " create it on a shared volume to have it moved."
     )

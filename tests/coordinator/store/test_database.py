@@ -27,7 +27,7 @@ def full() -> World:
     return world
 
 
-BOOK = full().core._desk.scene.book
+BOOK = full().core._context.state.cache
 CONTENT = packed(BOOK)
 
 
@@ -44,7 +44,7 @@ def remade(rows: Any, format_: int = database.FORMAT) -> bytes:
 def test_what_was_packed_comes_back_row_for_row() -> None:
     found = unpacked(CONTENT, Term(3), 9)
 
-    assert rows_of(found.book) == rows_of(BOOK)
+    assert rows_of(found.cache) == rows_of(BOOK)
     assert (found.term, found.revision) == (3, 9)
     assert BOOK.cluster is not None
     assert found.cluster == BOOK.cluster.id
@@ -98,15 +98,15 @@ def test_a_damaged_byte_never_gives_another_database(at: int, flip: int) -> None
         found = unpacked(bytes(content), Term(3), 9)
     except Damaged:
         return
-    assert rows_of(found.book) == rows_of(BOOK)
+    assert rows_of(found.cache) == rows_of(BOOK)
 
 
 def test_records_of_old_migrations_are_left_to_the_store(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(database, "CLOSED_MAX", 0)
     found = unpacked(packed(BOOK), Term(3), 9)
 
-    assert found.book.attempts == {}
-    assert found.book.counter.attempts == 1, "its id is not given out again"
+    assert found.cache.attempts == {}
+    assert found.cache.counter.attempts == 1, "its id is not given out again"
 
 
 def test_deleted_and_evicted_rows_are_part_of_it() -> None:
@@ -115,9 +115,9 @@ def test_deleted_and_evicted_rows_are_part_of_it() -> None:
     world.after(5)
     world.ask(EvictNode(C))
     world.after(10)
-    rows = rows_of(world.core._desk.scene.book)
+    rows = rows_of(world.core._context.state.cache)
 
     assert "evicted/c" in rows
     assert "vm/gone" not in rows
-    found = unpacked(packed(world.core._desk.scene.book), Term(3), 9)
-    assert rows_of(found.book) == rows
+    found = unpacked(packed(world.core._context.state.cache), Term(3), 9)
+    assert rows_of(found.cache) == rows

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from coordinator.store.cache import Book
+from coordinator.store.cache import StoreCache
 from coordinator.store.interface import pack, unpack
 from coordinator.store.move_rows import StorageMove
 from coordinator.store.network_rows import NetworkRow
@@ -23,7 +23,7 @@ from coordinator.store.rows import (
 )
 from coordinator.store.transfer_rows import Transfer
 from protocol.messages import RoundRecord
-from protocol.migration_options import Compress, Marking, Travel
+from protocol.migration_options import Compress, Marking, MigrationOptions
 from protocol.names import (
     AttemptId,
     ClusterId,
@@ -116,7 +116,9 @@ ATTEMPT = AttemptRow(
     (("pause", 0.25),),
     True,
     2.5,
-    Travel(4, Compress.AUTO, 3, 1 << 20, True, False, True, Marking.SENT, 118_000_000, 0.02),
+    MigrationOptions(
+        4, Compress.AUTO, 3, 1 << 20, True, False, True, Marking.SENT, 118_000_000, 0.02
+    ),
     ((NetworkName("lan"), 200_000_000),),
     Priority.HIGH,
     7.5,
@@ -130,7 +132,7 @@ QUEUED = QueuedRow(
     None,
     "2008r2",
     Verify.FULL,
-    Travel(2, rate_bytes_per_s=10**6),
+    MigrationOptions(2, rate_bytes_per_s=10**6),
     Priority.LOW,
     1.5,
 )
@@ -190,21 +192,21 @@ def test_a_view_holds_only_once_it_is_the_held_one() -> None:
 
 
 def test_a_book_knows_what_it_learned_and_forgets_what_was_deleted() -> None:
-    book = Book()
+    cache = StoreCache()
     open_one = dataclasses.replace(ATTEMPT, ended_at=None)
 
-    book.learn(vm_key(VM.name), 5, VM.data())
-    book.learn(attempt_key(AttemptId(3)), 6, open_one.data())
-    book.learn(event_key(1), 6, {"id": 1})
+    cache.apply(vm_key(VM.name), 5, VM.data())
+    cache.apply(attempt_key(AttemptId(3)), 6, open_one.data())
+    cache.apply(event_key(1), 6, {"id": 1})
 
-    assert book.vms == {VM.name: VM}
-    assert (book.revision("vm/sql01"), book.revision("event/000000000001")) == (5, 0)
-    assert book.unclosed == {AttemptId(3): open_one}
+    assert cache.vms == {VM.name: VM}
+    assert (cache.revision("vm/sql01"), cache.revision("event/000000000001")) == (5, 0)
+    assert cache.unclosed == {AttemptId(3): open_one}
 
-    book.learn(attempt_key(AttemptId(3)), 7, ATTEMPT.data())
-    book.learn(vm_key(VM.name), 8, None)
+    cache.apply(attempt_key(AttemptId(3)), 7, ATTEMPT.data())
+    cache.apply(vm_key(VM.name), 8, None)
 
-    assert book.unclosed == {}
-    assert book.attempts == {AttemptId(3): ATTEMPT}
-    assert book.vms == {}
-    assert book.revision("vm/sql01") == 0
+    assert cache.unclosed == {}
+    assert cache.attempts == {AttemptId(3): ATTEMPT}
+    assert cache.vms == {}
+    assert cache.revision("vm/sql01") == 0

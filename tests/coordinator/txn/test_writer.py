@@ -4,17 +4,17 @@ from typing import Any
 import pytest
 
 from coordinator.actions import Transact
-from coordinator.eventlog.entries import Note
+from coordinator.eventlog.entries import LogEntry
 from coordinator.events import WorkId
 from coordinator.requests import Declined
 from coordinator.store.interface import Applied, Indefinite, StaleTerm
-from coordinator.txn.state import Scene
-from coordinator.txn.writer import Draft, Dropped, Lost, Pen, Written
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import Dropped, Lost, TxnWriter, WriteSet, Written
 from lab.simulation.store import MemoryStore
 from protocol.names import Term
 from tests.coordinator.ground import config
 
-NOTE = Note(1, "info", "something happened")
+NOTE = LogEntry(1, "info", "something happened")
 NO = Declined(409, "no", "It cannot be done: do something else.")
 
 
@@ -25,21 +25,23 @@ class Write:
     name: str
     relies: tuple[str, ...] = ()
 
-    def draft(self, scene: Scene) -> Draft:
-        value = {"name": self.name, "memory_bytes": scene.book.counter.events}
+    def draft(self, core_state: CoreState) -> WriteSet:
+        value = {"name": self.name, "memory_bytes": core_state.cache.counter.events}
         more = {"paused": False, "draining": False, "joined_at": 0.0}
-        return Draft(self.relies, ((f"node/{self.name}", {**value, **more}),), notes=(NOTE,))
+        return WriteSet(
+            self.relies, ((f"node/{self.name}", {**value, **more}),), log_entries=(NOTE,)
+        )
 
 
 @dataclass(frozen=True)
 class Refuse:
-    def draft(self, scene: Scene) -> Declined:
+    def draft(self, core_state: CoreState) -> Declined:
         return NO
 
 
 @dataclass(frozen=True)
 class Pointless:
-    def draft(self, scene: Scene) -> None:
+    def draft(self, core_state: CoreState) -> None:
         return None
 
 
@@ -48,16 +50,16 @@ class Desk:
     """A pen on a true store, of which each answer is asked for by hand."""
 
     store: MemoryStore = field(default_factory=MemoryStore)
-    pen: Pen = field(default_factory=Pen)
-    scene: Scene = field(default_factory=lambda: Scene(config(), 0.0))
+    pen: TxnWriter = field(default_factory=TxnWriter)
+    state: CoreState = field(default_factory=lambda: CoreState(config(), 0.0))
     works: int = 0
 
     def __post_init__(self) -> None:
-        self.scene.term = Term(self.store.take_term(1, "c1"))
+        self.state.term = Term(self.store.take_term(1, "c1"))
 
     def take(self) -> tuple[list[Any], Transact | None]:
         self.works += 1
-        return self.pen.take(self.scene, WorkId(self.works))
+        return self.pen.take(self.state, WorkId(self.works))
 
     def begin(self) -> Transact:
         outcomes, action = self.take()
@@ -67,7 +69,7 @@ class Desk:
 
     def answer(self, action: Transact, result: Any = None) -> list[Any]:
         said = self.store.apply(action.txn) if result is None else result
-        return self.pen.answered(action.work, said, self.scene)
+        return self.pen.answered(action.work, said, self.state)
 
 
 def test_one_transaction_at_a_time_and_the_rows_follow() -> None:
@@ -82,11 +84,11 @@ def test_one_transaction_at_a_time_and_the_rows_follow() -> None:
     (written,) = desk.answer(desk.begin())
     assert written.plan == Write("b")
 
-    assert sorted(desk.scene.book.nodes) == ["a", "b"]
-    assert desk.scene.book.counter.events == 2
+    assert sorted(desk.state.cache.nodes) == ["a", "b"]
+    assert desk.state.cache.counter.events == 2
     assert desk.pen.idle
     for key in ("node/a", "node/b", "counter"):
-        assert desk.scene.book.revision(key) == desk.store.get(key).revision
+        assert desk.state.cache.revision(key) == desk.store.get(key).revision
 
 
 def test_an_urgent_plan_goes_first_and_a_waiting_one_is_not_taken_twice() -> None:
@@ -127,7 +129,7 @@ def test_an_indefinite_answer_is_met_by_the_identical_transaction(applied: bool)
     assert again.txn is first.txn
     assert again.work != first.work
     assert isinstance(written, Written)
-    assert desk.store.get("node/a").revision == desk.scene.book.revision("node/a")
+    assert desk.store.get("node/a").revision == desk.state.cache.revision("node/a")
     assert len(desk.store.range("event/")) == 1
     desk.pen.put(Write("b"))
     assert isinstance(desk.answer(desk.begin())[0], Written)
@@ -139,8 +141,8 @@ def test_repeats_slow_down_but_never_stop() -> None:
     action, waits = desk.begin(), []
     for _ in range(9):
         desk.answer(action, Indefinite("still broken"))
-        waits.append(desk.pen.wake_at() - desk.scene.now)
-        desk.scene.now = desk.pen.wake_at()
+        waits.append(desk.pen.wake_at() - desk.state.now)
+        desk.state.now = desk.pen.wake_at()
         action = desk.begin()
 
     assert waits[0] == 0
@@ -165,14 +167,14 @@ def test_a_row_that_changed_underneath_is_learned_and_the_plan_is_made_again() -
     desk.pen.put(Write("a"))
     ((one),) = desk.answer(desk.begin())
     assert isinstance(one, Written)
-    desk.scene.book.revisions["counter"] = 1  # a mirror that lags behind
+    desk.state.cache.revisions["counter"] = 1  # a mirror that lags behind
     desk.pen.put(Write("a"))
 
     assert desk.answer(desk.begin()) == []
     (written,) = desk.answer(desk.begin())
 
     assert isinstance(written, Written)
-    assert desk.scene.book.counter.events == 2
+    assert desk.state.cache.counter.events == 2
 
 
 def test_what_a_plan_relies_on_is_compared_too() -> None:

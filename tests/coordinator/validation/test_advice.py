@@ -30,8 +30,8 @@ def stage_of(topology: Topology) -> Stage:
         )
         for name, one in topology.networks.items()
     )
-    stage.scene.config = replace(stage.scene.config, networks=networks)
-    for agent, node in zip(stage.scene.agents, topology.nodes.values(), strict=False):
+    stage.state.config = replace(stage.state.config, networks=networks)
+    for agent, node in zip(stage.state.agents, topology.nodes.values(), strict=False):
         agent.hello = replace(agent.hello, switches=node.switches)
     return stage
 
@@ -39,7 +39,7 @@ def stage_of(topology: Topology) -> Stage:
 def test_against_the_four_adapters_of_the_guide_nothing_is_said() -> None:
     topology = builtin("four-adapters")
 
-    assert advised_against(stage_of(topology).scene) == ()
+    assert advised_against(stage_of(topology).state) == ()
     assert {one.rate for one in topology.networks.values()} == {125_000_000}, "a gigabit each"
     assert all(topology.networks_of(node) == tuple(topology.networks) for node in topology.nodes)
 
@@ -53,18 +53,18 @@ def test_against_the_four_adapters_of_the_guide_nothing_is_said() -> None:
     ],
 )
 def test_whoever_gives_one_adapter_two_tasks_is_told(name: str, says: str) -> None:
-    sentences = advised_against(stage_of(builtin(name)).scene)
+    sentences = advised_against(stage_of(builtin(name)).state)
 
     assert any(sentence.startswith(says) for sentence in sentences), sentences
 
 
 def test_encrypted_migrations_are_advised_against() -> None:
     stage = Stage()
-    assert advised_against(stage.scene) == ()
+    assert advised_against(stage.state) == ()
 
     stage.write(Configure(RequestId(1), (("MigrationEncryption", 1),)))
 
-    (sentence,) = advised_against(stage.scene)
+    (sentence,) = advised_against(stage.state)
     assert sentence.startswith("Live migrations are encrypted")
 
 

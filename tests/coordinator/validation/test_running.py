@@ -145,7 +145,7 @@ def test_a_wrong_word_is_refused_before_anybody_is_asked(
     refusal = world.ask(ValidateNodes(**fields))
 
     assert isinstance(refusal, Declined)
-    assert (refusal.code, words in refusal.sentence) == (code, True), refusal
+    assert (refusal.code, words in refusal.message) == (code, True), refusal
     assert not world.sent(Measure)
 
 
@@ -157,7 +157,7 @@ def test_a_second_one_waits_for_the_first() -> None:
     refusal = world.ask(ValidateNodes())
 
     assert isinstance(refusal, Declined)
-    assert refusal.sentence == "Validation 1 is running: wait for its end, or cancel it."
+    assert refusal.message == "Validation 1 is running: wait for its end, or cancel it."
 
 
 def test_a_cancelled_one_leaves_the_disks_and_says_what_did_not_run() -> None:

@@ -37,7 +37,7 @@ def labels_told() -> dict[str, set[str]]:
     stage = Stage()
     stage.vm()
     migration = Conducted(Travelling(), 98.0, pages_sent=1000)
-    seen = picture_of(stage.scene, Phase.LEADING, {stage.attempt().id: migration})
+    seen = picture_of(stage.state, Phase.LEADING, {stage.attempt().id: migration})
     volume = {"name": "Volume1", "owner": "a", "size_bytes": 2, "free_bytes": 1}
     told = families(replace(seen, volumes=(volume,)), {})
     return {sample.name: set(sample.labels) for family in told for sample in family.samples}

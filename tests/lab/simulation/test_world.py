@@ -64,7 +64,7 @@ class Pair:
 
     def __init__(self) -> None:
         self.world = World(1)
-        self.net = Network(self.world, Weather(patience_s=5.0))
+        self.net = Network(self.world, Weather(timeout_s=5.0))
         self.heard: dict[str, list[Any]] = {"a": [], "b": []}
         self.ends = {
             name: End(name, self.heard[name].append, self.heard[name].append) for name in "ab"

@@ -16,7 +16,7 @@ from agent.migration.stream.delta_cache import SentPages
 from agent.migration.stream.encoding import Decoder, Encoder, Packed, pages_at
 from agent.migration.stream.io.compressor_pool import Packers
 from protocol.errors import BadBatch
-from protocol.migration_options import Compress, Travel
+from protocol.migration_options import Compress, MigrationOptions
 from protocol.names import PAGE_BYTES
 
 TRIED_PAGES = 64
@@ -29,7 +29,9 @@ DELTA_PAGE_BYTES_MAX_PACKED = PAGE_BYTES // 4
 Positions = NDArray[np.intp]
 
 
-def encoders_for(travel: Travel, vm_pages: int, kept: Hashes | None = None) -> list[Encoder]:
+def encoders_for(
+    travel: MigrationOptions, vm_pages: int, kept: Hashes | None = None
+) -> list[Encoder]:
     """One for each stream; none where pages travel as they are.
 
     `kept`: the hashes of the pages that the target has kept, if it has.
@@ -50,7 +52,7 @@ class StreamEncoder:
 
     def __init__(
         self,
-        travel: Travel,
+        travel: MigrationOptions,
         vm_pages: int,
         packers: Packers | None = None,
         kept: Hashes | None = None,

@@ -165,7 +165,7 @@ class VolumeUse:
                 continue
             except VolumeError as error:
                 code = type(error).__name__
-                self.feed(client_events.FileRefused(handle, epoch, code, error.sentence))
+                self.feed(client_events.FileRefused(handle, epoch, code, error.message))
                 return
 
     async def _found(
@@ -327,12 +327,12 @@ class VolumeUse:
             try:
                 return await whole(self._begun(turn, work))
             except PathLost as error:
-                self.feed(client_events.IoFailed(turn, error.sentence))
+                self.feed(client_events.IoFailed(turn, error.message))
                 return False
             except Conflict as error:
                 # Of a key that was given up meanwhile it says nothing.
                 if turn == self.client.turn:
-                    self.feed(client_events.KeyRefused(turn, error.sentence))
+                    self.feed(client_events.KeyRefused(turn, error.message))
                 return False
 
     async def _begun(self, turn: int, work: Callable[[Lun], Coroutine[Any, Any, None]]) -> bool:

@@ -44,13 +44,11 @@ class Service:
         try:
             return await self._serve(client, request, payload)
         except VolumeError as error:
-            return messages.Failed(
-                request.request, type(error).__name__, error.sentence, True
-            ), None
+            return messages.Failed(request.request, type(error).__name__, error.message, True), None
         except DiskError as error:
             if isinstance(error, MediumError):
-                return messages.Failed(request.request, "MediumError", error.sentence, False), None
-            return messages.Failed(request.request, NOT_OWNER, error.sentence, False), None
+                return messages.Failed(request.request, "MediumError", error.message, False), None
+            return messages.Failed(request.request, NOT_OWNER, error.message, False), None
         finally:
             self.under_way -= 1
             if not self.under_way:

@@ -137,7 +137,7 @@ class Connection(asyncio.BufferedProtocol):
                 if self._logging_in:
                     self._switch()
         except IscsiError as error:
-            session.end(f"what came is no iSCSI: {error.sentence}")
+            session.end(f"what came is no iSCSI: {error.message}")
         self._settle()
 
     def eof_received(self) -> bool:

@@ -21,7 +21,7 @@ async def content_of(device: BlockDevice) -> Content:
         head = await read_blocks(device, 0, HEAD_BLOCKS)
         tail = await read_blocks(device, blocks - 1, 1)
     except DiskError as error:
-        return Content(reason=error.sentence)
+        return Content(reason=error.message)
     return content_in(head, tail, blocks)
 
 

@@ -189,7 +189,7 @@ class IscsiLun:
     def _raise_unless_again(self, found: Ending) -> None:
         if found.verdict is Verdict.PREEMPTED:
             assert found.error is not None
-            self._lose(found.error.sentence)
+            self._lose(found.error.message)
             raise found.error
         if found.verdict is Verdict.FAILED:
             assert found.error is not None
@@ -246,7 +246,7 @@ class IscsiLun:
         try:
             found = Reservation.read(data)
         except BadResponse as error:
-            raise MediumError(error.sentence) from None
+            raise MediumError(error.message) from None
         return None if found.kind is None else _key(found.key)
 
     async def reserve(self) -> None:
@@ -301,7 +301,7 @@ class IscsiLun:
         try:
             return Keys.read(data).keys
         except BadResponse as error:
-            raise MediumError(error.sentence) from None
+            raise MediumError(error.message) from None
 
     async def _ask(self, path: int, cdb: bytes, most: int) -> bytes:
         target = bytearray(most)
@@ -353,7 +353,7 @@ class IscsiLun:
                     await self._enrol_step(path, enrolment)
             except (Unanswered, DiskError) as error:
                 if isinstance(error, DiskError):
-                    self.reason = error.sentence
+                    self.reason = error.message
                 return
             if enrolment.step is Step.LOST and registration.key == enrolment.key:
                 self._lose(enrolment.reason)

@@ -63,7 +63,7 @@ async def disks_behind(
     try:
         numbers = read_luns(await target.data(commands.REPORT_LUNS, commands.ANSWER_BYTES))
     except BadResponse as error:
-        raise MediumError(error.sentence) from None
+        raise MediumError(error.message) from None
     for number in numbers:
         disk = LoneDisk(connection, lun_field(max(0, number)), 0)
         unit = None if number < 0 else await _unit(disk)

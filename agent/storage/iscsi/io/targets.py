@@ -163,15 +163,15 @@ class IscsiLuns:
     async def settled(self, path: int) -> None:
         """Wait until nothing that was sent over this path's former session can arrive any more."""
         settings = self._settings
-        patience_s = settings.settle_s if self.paths.up else settings.no_path_s
-        if not await self._until(lambda: path not in self.paths.unsettled, patience_s):
+        timeout_s = settings.settle_s if self.paths.up else settings.no_path_s
+        if not await self._until(lambda: path not in self.paths.unsettled, timeout_s):
             raise PathLost(
                 "the session over which the write went may still be alive at the target, and no"
                 " portal of its group lets this node end it"
             )
 
-    async def _until(self, holds: Callable[[], bool], patience_s: float) -> bool:
-        end = boottime() + patience_s
+    async def _until(self, holds: Callable[[], bool], timeout_s: float) -> bool:
+        end = boottime() + timeout_s
         while not holds():
             left_s = end - boottime()
             if left_s <= 0 or self._is_closing:
@@ -219,7 +219,7 @@ class IscsiLuns:
                 self._portals[path], self._identity(path), patience, lambda _: self._ended(path)
             )
         except (SessionBroken, LoginRefused) as error:
-            self.paths.lost(path, error.sentence, boottime())
+            self.paths.lost(path, error.message, boottime())
             self.changed()
             return
         try:
@@ -229,7 +229,7 @@ class IscsiLuns:
             for lun in list(self._luns.values()):
                 await lun.enrol(path, connection)
         except DiskError as error:
-            connection.abort(error.sentence)
+            connection.abort(error.message)
         if connection.is_up:
             self.paths.came_up(path, connection.session.portal_group)
             for lun in self._luns.values():
@@ -268,7 +268,7 @@ class IscsiLuns:
                 await self._asked(connection, 0, commands.REPORT_LUNS, commands.ANSWER_BYTES)
             )
         except BadResponse as error:
-            raise MediumError(error.sentence) from None
+            raise MediumError(error.message) from None
         for number in numbers:
             if number >= 0:
                 unit = await self._unit(connection, number)
@@ -305,4 +305,4 @@ class IscsiLuns:
                 return bytes(target[: task.got_bytes])
             if found.verdict is Verdict.FAILED:
                 break
-        raise MediumError(found.error.sentence if found and found.error else "no answer")
+        raise MediumError(found.error.message if found and found.error else "no answer")

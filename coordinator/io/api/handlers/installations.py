@@ -50,8 +50,8 @@ class InstallationOperations:
     def _one(self, name: str) -> Reply:
         found = from_status.one(self._asker.picture.installations, "node", name)
         if found is None:
-            sentence = f"No node {name!r} is connected: start its agent, or check its name."
-            return self._asker.missing("unknown-node", sentence)
+            message = f"No node {name!r} is connected: start its agent, or check its name."
+            return self._asker.missing("unknown-node", message)
         return Reply(HTTPStatus.OK, found)
 
     async def change(self, call: Call) -> Reply:

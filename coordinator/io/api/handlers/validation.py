@@ -43,8 +43,8 @@ class ValidationOperations:
         if isinstance(row, Reply):
             return row
         if row["state"] == RUNNING:
-            sentence = f"Validation {row['validation']} is still running: ask for the report later."
-            return error(HTTPStatus.CONFLICT, "validation-runs", sentence)
+            message = f"Validation {row['validation']} is still running: ask for the report later."
+            return error(HTTPStatus.CONFLICT, "validation-runs", message)
         from coordinator.validation.report import page  # brings jinja2, which few ever need
 
         return Reply(OK, {"report": row["report"], "html": page(row)})
@@ -60,8 +60,8 @@ class ValidationOperations:
         rows = self._asker.picture.validations
         row = next((row for row in rows if str(row["validation"]) == number), None)
         if row is None:
-            sentence = f"There is no validation {number!r}: name one that is listed."
-            return self._asker.missing("unknown-validation", sentence)
+            message = f"There is no validation {number!r}: name one that is listed."
+            return self._asker.missing("unknown-validation", message)
         return row
 
 

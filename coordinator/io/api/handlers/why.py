@@ -36,8 +36,8 @@ class WhyOperations:
             return self._asker.unknown_attempt(number)
         since = record["asked_at"] - record["queued_s"] - APART_S
         log = await self._feed.select(None, EVENTS_MAX, LogFilter(since, record["ended_at"]))
-        sentence, answers = why_attempt(record, records, log)
-        return _reply(record["vm"], record["attempt"], sentence, answers)
+        message, answers = why_attempt(record, records, log)
+        return _reply(record["vm"], record["attempt"], message, answers)
 
     async def vm(self, call: Call) -> Reply:
         name, picture = call.names["vm"], self._asker.picture
@@ -51,17 +51,17 @@ class WhyOperations:
             of_nodes = LogFilter(since=log[0]["at"], ids=MEMBERSHIP)
             log += await self._feed.select(None, EVENTS_MAX, of_nodes)
             log.sort(key=lambda event: event["index"])
-        sentence, answers = why_vm(vm, node, records, log, time.time())
+        message, answers = why_vm(vm, node, records, log, time.time())
         newest = max((one["attempt"] for one in records if one["vm"] == name), default=None)
-        return _reply(name, newest, sentence, answers)
+        return _reply(name, newest, message, answers)
 
     def _records(self) -> list[from_status.Data]:
         return [from_status.attempt(data) for data in self._asker.picture.attempts]
 
 
-def _reply(vm: str, attempt: int | None, sentence: str, answers: Iterable[Answer]) -> Reply:
+def _reply(vm: str, attempt: int | None, message: str, answers: Iterable[Answer]) -> Reply:
     told = [asdict(answer) for answer in answers]
-    data = {"vm": vm, "attempt": attempt, "sentence": sentence, "answers": told}
+    data = {"vm": vm, "attempt": attempt, "sentence": message, "answers": told}
     return Reply(HTTPStatus.OK, data)
 
 

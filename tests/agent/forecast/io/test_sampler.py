@@ -10,7 +10,7 @@ from agent.forecast.io.sampler import Sampler
 from agent.policies import BUILT_IN
 from protocol import messages
 from protocol.messages import Spread, WayAhead, Window
-from protocol.migration_options import AS_USUAL, Compress, Travel
+from protocol.migration_options import AS_USUAL, Compress, MigrationOptions
 from protocol.names import ClusterId, Epoch, Fill, Incarnation, Term, VmName, Workload
 from tests.agent.io.machine import (
     VM,
@@ -35,7 +35,9 @@ WAY = WayAhead(
 WRITER = spec_of(64 << 20, Workload("uniform", 40 * MB, 16 << 20))
 
 
-def order(longest_s: float = 0.3, vm: VmName = VM, travel: Travel = AS_USUAL) -> SampleWrites:
+def order(
+    longest_s: float = 0.3, vm: VmName = VM, travel: MigrationOptions = AS_USUAL
+) -> SampleWrites:
     asked = messages.SampleWrites(
         ClusterId("c"), Term(1), Incarnation("a"), 7, vm, Epoch(E), (), WAY, longest_s, travel
     )
@@ -80,7 +82,7 @@ async def test_a_guest_that_is_idle_writes_nothing(tmp_path: Path) -> None:
 
 async def test_pages_that_are_text_shrink_and_random_ones_do_not(tmp_path: Path) -> None:
     async with machines(tmp_path) as (one, other):
-        packs = Travel(compress=Compress.ZSTD)
+        packs = MigrationOptions(compress=Compress.ZSTD)
         await with_guest(one, spec_of(4 << 20, Workload("idle"), Fill.RANDOM))
         await with_guest(other, spec_of(4 << 20, Workload("idle"), Fill.FILES))
 

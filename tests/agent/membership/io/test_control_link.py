@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from agent.events import Event, LinkDown, LinkUp, Told
+from agent.events import Event, LinkDown, LinkUp, MessageReceived
 from agent.membership.io.control_link import ControlLink
 from agent.membership.leader_discovery import GATHERING_S
 from protocol.io.link import Link, serve_links
@@ -99,7 +99,7 @@ async def test_it_connects_from_its_own_address_and_carries_both_ways() -> None:
 
         ping = Ping(ClusterId("c"), Term(1), 1)
         await link.send(ping)
-        assert await agent.next() == Told(ping)
+        assert await agent.next() == MessageReceived(ping)
 
 
 async def test_a_link_that_ends_is_told_and_made_again() -> None:
@@ -150,7 +150,7 @@ async def test_hanging_up_ends_this_link_and_the_next_one_is_new() -> None:
         assert await agent.next() == LinkUp()
         link = await coordinator.link()
         await link.send(TurnedAway("go"))
-        assert await agent.next() == Told(TurnedAway("go"))
+        assert await agent.next() == MessageReceived(TurnedAway("go"))
 
 
 async def test_a_coordinator_that_does_not_read_is_hung_up_on() -> None:
@@ -188,7 +188,7 @@ async def test_a_coordinator_that_follows_is_left_for_the_next_at_once() -> None
     async with await serve_links("127.88.6.249", 0, Turning().serve) as follower:
         async with both((HERE, "127.88.6.249", follower.port)) as (agent, coordinator):
             assert await agent.next() == LinkUp()
-            assert await agent.next() == Told(TurnedAway("c2 leads."))
+            assert await agent.next() == MessageReceived(TurnedAway("c2 leads."))
             assert isinstance(await agent.next(), LinkDown)
             await coordinator.link()
             assert await agent.next() == LinkUp()
@@ -207,7 +207,7 @@ async def test_a_leader_that_falls_silent_is_left_for_the_next() -> None:
             timing = Timing(delay_s=0.1)
             welcome = Welcome(ClusterId("c"), Term(1), Incarnation("a"), timing)
             await link.send(welcome)
-            assert await agent.next() == Told(welcome)
+            assert await agent.next() == MessageReceived(welcome)
             down = await agent.next()
             assert isinstance(down, LinkDown)
             assert "said nothing" in down.reason

@@ -14,7 +14,7 @@ from agent.memory.image_cache import ImagesKept, hashes_of
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.io.image_cache import KeptImages, hash_image
 from protocol.messages import KeptImage, RoundRecord
-from protocol.migration_options import Compress, Travel
+from protocol.migration_options import Compress, MigrationOptions
 from protocol.names import PAGE_BYTES, AttemptId, Verify, VmName, Workload
 from tests.agent.io.machine import (
     VM,
@@ -65,7 +65,7 @@ def memory_of(machine: Machine) -> VmMemory:
     return memory
 
 
-async def comes_back(source: Machine, target: Machine, travel: Travel) -> RoundRecord:
+async def comes_back(source: Machine, target: Machine, travel: MigrationOptions) -> RoundRecord:
     """Round 0 of the way back."""
     reserve = reserve_order(SPEC, BACK)
     connect = replace(connect_order(target, BACK), travel=travel)
@@ -88,7 +88,7 @@ async def comes_back(source: Machine, target: Machine, travel: Travel) -> RoundR
 async def test_only_pages_that_were_written_elsewhere_come_back(
     tmp_path: Path, compress: Compress, streams: int, checked: bool
 ) -> None:
-    travel = Travel(streams, compress, kept=True, checked=checked)
+    travel = MigrationOptions(streams, compress, kept=True, checked=checked)
     async with left_behind(tmp_path, 1 << 30) as (here, there):
         record = await comes_back(there, here, travel)
         assert record.kept_pages == PAGES - len(CHANGED)
@@ -99,27 +99,27 @@ async def test_only_pages_that_were_written_elsewhere_come_back(
 
 async def test_what_was_kept_is_told_encrypted_where_pages_are(tmp_path: Path) -> None:
     async with left_behind(tmp_path, 1 << 30) as (here, there):
-        record = await comes_back(there, here, Travel(2, kept=True, encrypted=True))
+        record = await comes_back(there, here, MigrationOptions(2, kept=True, encrypted=True))
         assert record.kept_pages == PAGES - len(CHANGED)
 
 
 async def test_pages_that_became_zero_are_zero_on_the_kept_memory(tmp_path: Path) -> None:
     async with left_behind(tmp_path, 1 << 30) as (here, there):
         memory_of(there).array[CHANGED] = 0
-        record = await comes_back(there, here, Travel(kept=True))
+        record = await comes_back(there, here, MigrationOptions(kept=True))
         assert record.zero_pages == len(CHANGED)
 
 
 async def test_a_source_that_does_not_ask_sends_everything(tmp_path: Path) -> None:
     async with left_behind(tmp_path, 1 << 30) as (here, there):
-        record = await comes_back(there, here, Travel())
+        record = await comes_back(there, here, MigrationOptions())
         assert record.kept_pages == 0
 
 
 async def test_without_a_budget_nothing_is_kept_and_everything_travels(tmp_path: Path) -> None:
     async with left_behind(tmp_path, 0) as (here, there):
         assert here.kept.kept_bytes == 0
-        record = await comes_back(there, here, Travel(kept=True))
+        record = await comes_back(there, here, MigrationOptions(kept=True))
         assert record.kept_pages == 0
 
 

@@ -12,7 +12,7 @@ from agent.migration.io import handshake
 from agent.migration.io.dialer import Streams, open_streams
 from protocol.errors import PeerUnreachable
 from protocol.messages import Abandoned, Greeted, Greeting
-from protocol.migration_options import Travel
+from protocol.migration_options import MigrationOptions
 from protocol.names import Endpoint, Member, NetworkName, NodeName
 from tests.agent.io.machine import CLUSTER, HERE, THERE, TOKEN, VM, A, E
 
@@ -52,7 +52,7 @@ async def greeter(networks: Sequence[str], refused: str = "") -> AsyncIterator[i
             sock.close()
 
 
-def order_of(port: int, travel: Travel) -> Connect:
+def order_of(port: int, travel: MigrationOptions) -> Connect:
     endpoint = Endpoint(tuple(THEIRS.items()), 1, port)
     target = Member(NodeName("node2"), THERE, endpoint)
     return Connect(CLUSTER, A, VM, E, HERE, target, NETWORKS, TOKEN, travel)
@@ -69,7 +69,7 @@ def networks_of(streams: Streams) -> list[str]:
 
 async def test_streams_stay_on_the_first_network_unless_they_are_to_be_striped() -> None:
     async with greeter(NETWORKS) as port:
-        streams = await open_streams(order_of(port, Travel(streams=3)), OURS)
+        streams = await open_streams(order_of(port, MigrationOptions(streams=3)), OURS)
 
         assert streams.network == "fast"
         assert networks_of(streams) == ["fast"] * 4
@@ -77,7 +77,7 @@ async def test_streams_stay_on_the_first_network_unless_they_are_to_be_striped()
 
 async def test_striped_streams_are_dealt_out_in_the_order_of_preference() -> None:
     async with greeter(NETWORKS) as port:
-        streams = await open_streams(order_of(port, Travel(streams=5, stripe=True)), OURS)
+        streams = await open_streams(order_of(port, MigrationOptions(streams=5, stripe=True)), OURS)
 
         assert streams.left_out == ()
         assert networks_of(streams) == ["fast", "fast", "spare", "slow", "fast", "spare"]
@@ -85,7 +85,7 @@ async def test_striped_streams_are_dealt_out_in_the_order_of_preference() -> Non
 
 async def test_a_network_that_does_not_answer_is_left_out_with_a_reason() -> None:
     async with greeter(("fast", "slow")) as port:
-        streams = await open_streams(order_of(port, Travel(streams=4, stripe=True)), OURS)
+        streams = await open_streams(order_of(port, MigrationOptions(streams=4, stripe=True)), OURS)
 
         assert len(streams.left_out) == 1
         assert streams.left_out[0].startswith("spare: ")
@@ -94,7 +94,7 @@ async def test_a_network_that_does_not_answer_is_left_out_with_a_reason() -> Non
 
 async def test_a_network_that_turns_streams_away_carries_none() -> None:
     async with greeter(NETWORKS, refused="slow") as port:
-        streams = await open_streams(order_of(port, Travel(streams=3, stripe=True)), OURS)
+        streams = await open_streams(order_of(port, MigrationOptions(streams=3, stripe=True)), OURS)
 
         assert streams.left_out == ("slow: node2 refused: no room",)
         assert networks_of(streams) == ["fast", "fast", "spare", "fast"]
@@ -102,7 +102,7 @@ async def test_a_network_that_turns_streams_away_carries_none() -> None:
 
 async def test_the_next_network_carries_all_where_the_first_is_dead() -> None:
     async with greeter(("spare", "slow")) as port:
-        streams = await open_streams(order_of(port, Travel(streams=2, stripe=True)), OURS)
+        streams = await open_streams(order_of(port, MigrationOptions(streams=2, stripe=True)), OURS)
 
         assert streams.network == "spare"
         assert streams.left_out[0].startswith("fast: ")
@@ -112,7 +112,7 @@ async def test_the_next_network_carries_all_where_the_first_is_dead() -> None:
 async def test_where_nobody_answers_every_network_is_named() -> None:
     async with greeter(("fast",), refused="fast") as port:
         with pytest.raises(PeerUnreachable) as error:
-            await open_streams(order_of(port, Travel(streams=2, stripe=True)), OURS)
+            await open_streams(order_of(port, MigrationOptions(streams=2, stripe=True)), OURS)
 
     for part in ("fast: node2 refused: no room", "spare: ", "slow: "):
         assert part in str(error.value)

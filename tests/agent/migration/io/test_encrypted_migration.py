@@ -14,7 +14,7 @@ from agent.events import Connected, PeerLost, ReserveDone, SourceConnected
 from agent.migration.stream.io.tls_certificate import Credentials
 from protocol.codec import LENGTH, decode, encode_frame
 from protocol.messages import Abandoned, Greeting
-from protocol.migration_options import Travel
+from protocol.migration_options import MigrationOptions
 from protocol.names import Workload
 from tests.agent.io.machine import (
     CLUSTER,
@@ -40,7 +40,7 @@ from tests.agent.migration.io.test_migration import pages, rounds, switched
 SMALL = spec_of(8 << 20, Workload("wave", 20_000_000))
 
 
-async def heard_on_the_wire(tmp_path: Path, travel: Travel) -> tuple[bytes, bytes]:
+async def heard_on_the_wire(tmp_path: Path, travel: MigrationOptions) -> tuple[bytes, bytes]:
     """A page that nobody writes, and all that passed between two nodes while it moved."""
     async with machines(tmp_path) as (here, there):
         await with_guest(here, SMALL)
@@ -68,7 +68,7 @@ async def heard_on_the_wire(tmp_path: Path, travel: Travel) -> tuple[bytes, byte
 async def test_who_listens_on_the_way_finds_neither_pages_nor_the_token(
     tmp_path: Path, streams: int
 ) -> None:
-    page, heard = await heard_on_the_wire(tmp_path, Travel(streams, encrypted=True))
+    page, heard = await heard_on_the_wire(tmp_path, MigrationOptions(streams, encrypted=True))
 
     assert len(heard) > SMALL.memory_bytes
     assert page not in heard
@@ -76,7 +76,7 @@ async def test_who_listens_on_the_way_finds_neither_pages_nor_the_token(
 
 
 async def test_without_encryption_the_same_ears_find_both(tmp_path: Path) -> None:
-    page, heard = await heard_on_the_wire(tmp_path, Travel())
+    page, heard = await heard_on_the_wire(tmp_path, MigrationOptions())
 
     assert page in heard
     assert TOKEN.encode() in heard

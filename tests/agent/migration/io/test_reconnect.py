@@ -30,7 +30,7 @@ from agent.migration.io import handshake
 from agent.migration.reconnect_events import CopyBroke, Reconnect, Reconnected, SourceReturned
 from protocol.codec import LENGTH, decode, encode_frame
 from protocol.messages import Abandoned, Greeting, RoundRecord
-from protocol.migration_options import Compress, Marking, Travel
+from protocol.migration_options import Compress, Marking, MigrationOptions
 from protocol.names import Hold, NetworkName, Verify, Workload
 from tests.agent.io.machine import (
     CLUSTER,
@@ -80,7 +80,7 @@ class Lab:
     there: Patient
     relay: Relay
 
-    def order(self, travel: Travel, *networks: NetworkName) -> Connect:
+    def order(self, travel: MigrationOptions, *networks: NetworkName) -> Connect:
         """To the target, on the first network by way of the relay."""
         order = connect_order(self.there)
         addresses = ((LAN, self.relay.address), (SAN, "127.88.2.2"))
@@ -88,11 +88,11 @@ class Lab:
         target = replace(order.target, endpoint=endpoint)
         return replace(order, target=target, networks=networks or (LAN,), travel=travel)
 
-    def orders(self, travel: Travel, *networks: NetworkName) -> Orders:
+    def orders(self, travel: MigrationOptions, *networks: NetworkName) -> Orders:
         both = reserve_order(BUSY), self.order(travel, *networks)
         return encrypted(*both, self.here, self.there) if travel.encrypted else both
 
-    async def connected(self, travel: Travel, *networks: NetworkName) -> None:
+    async def connected(self, travel: MigrationOptions, *networks: NetworkName) -> None:
         reserve, connect = self.orders(travel, *networks)
         self.there.target.reserve(reserve)
         await self.there.heard(ReserveDone)
@@ -149,11 +149,11 @@ async def lab(tmp_path: Path) -> AsyncIterator[Lab]:
         await there.close()
 
 
-PLAIN = Travel(streams=2)
+PLAIN = MigrationOptions(streams=2)
 TRAVELS = {
     **{marking.value: replace(PLAIN, marking=marking) for marking in Marking},
     "unchecked": replace(PLAIN, checked=False),
-    "one stream": Travel(streams=1),
+    "one stream": MigrationOptions(streams=1),
     "zstd": replace(PLAIN, compress=Compress.ZSTD),
     "delta": replace(PLAIN, delta_bytes=64 * MIB),
     "encrypted": replace(PLAIN, encrypted=True),
@@ -163,7 +163,7 @@ TRAVELS = {
 @pytest.mark.parametrize("networks", [(LAN,), (LAN, SAN)], ids=["one network", "two networks"])
 @pytest.mark.parametrize("travel", TRAVELS.values(), ids=TRAVELS)
 async def test_a_round_that_is_cut_goes_on_from_what_has_arrived(
-    lab: Lab, travel: Travel, networks: tuple[NetworkName, ...]
+    lab: Lab, travel: MigrationOptions, networks: tuple[NetworkName, ...]
 ) -> None:
     await lab.connected(travel, *networks)
 

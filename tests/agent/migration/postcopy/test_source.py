@@ -8,10 +8,10 @@ from agent.actions import (
     CloseAttempt,
     DestroyVm,
     DigestMemory,
-    SayToPeer,
     SendLastPages,
+    SendToCoordinator,
+    SendToPeer,
     SetHolds,
-    Tell,
 )
 from agent.config import Limits
 from agent.events import GuestPaused, MemoryDigested, PeerLost, PeerSaid, RoundSent, VmDestroyed
@@ -92,14 +92,14 @@ def test_a_post_copy_that_meets_no_trouble() -> None:
     assert actions[-1] == OpenPull(A, tuple((name, 0) for name in AFTER_ONE.networks))
 
     state, actions = step(state, MapDrawn(A, EARLY), AFTER_ONE, here(), 1.0)
-    assert actions == (SayToPeer(A, EARLY[0]), SayToPeer(A, MissingNamed(A)))
+    assert actions == (SendToPeer(A, EARLY[0]), SendToPeer(A, MissingNamed(A)))
     assert not any(isinstance(action, SetHolds) for action in actions)
     state, actions = step(state, PeerSaid(A, MissingTaken(A, 2)), AFTER_ONE, here(), 1.0)
     assert actions == (NameAgain(A),), "the guest has written more meanwhile"
     state, actions = step(state, MapDrawn(A, ()), AFTER_ONE, here(), 1.0)
-    assert actions == (SayToPeer(A, MissingNamed(A)),)
+    assert actions == (SendToPeer(A, MissingNamed(A)),)
     state, actions = step(state, PeerSaid(A, MissingTaken(A, 2)), AFTER_ONE, here(), 1.0)
-    assert actions == (SayToPeer(A, OpenStorage(A, ORDER.epoch)),), "nobody waits for S10 yet"
+    assert actions == (SendToPeer(A, OpenStorage(A, ORDER.epoch)),), "nobody waits for S10 yet"
     state, actions = step(state, PeerSaid(A, StorageOpened(A)), AFTER_ONE, here(), 1.0)
     assert isinstance(state, Pausing)
     assert actions == (SetHolds(VM, ORDER.epoch, Hold.ATTEMPT),)
@@ -107,7 +107,7 @@ def test_a_post_copy_that_meets_no_trouble() -> None:
     state, actions = step(state, GuestPaused(VM, 9, 0.001), AFTER_ONE, here(), 1.0)
     assert isinstance(state, Deciding)
     assert SendLate(A, 1, most_pages=0) in actions, "64 pages in 0.1 s are none in a ms"
-    told = [action.message for action in actions if isinstance(action, Tell)]
+    told = [action.message for action in actions if isinstance(action, SendToCoordinator)]
     assert [type(message) for message in told] == [Consented, Progress]
     assert not any(isinstance(action, SendLastPages) for action in actions)
 
@@ -128,7 +128,7 @@ def test_of_a_guest_that_had_written_nothing_no_more_is_named() -> None:
 
     _, actions = step(Listing(LEAVING, 1.0), taken, AFTER_ONE, here(), 1.0)
 
-    assert actions == (SayToPeer(A, OpenStorage(A, ORDER.epoch)),)
+    assert actions == (SendToPeer(A, OpenStorage(A, ORDER.epoch)),)
 
 
 def test_a_disk_that_this_node_has_to_let_go_of_is_opened_while_the_guest_stands() -> None:
@@ -140,9 +140,9 @@ def test_a_disk_that_this_node_has_to_let_go_of_is_opened_while_the_guest_stands
     state, actions = step(state, GuestPaused(VM, 9, 0.001), AFTER_ONE, shared, 1.0)
     assert isinstance(state, OpeningStorage)
     assert isinstance(actions[0], SendLate), "its pages travel meanwhile"
-    told = [action.message for action in actions if isinstance(action, Tell)]
+    told = [action.message for action in actions if isinstance(action, SendToCoordinator)]
     assert [message.step for message in told] == [Step.LAST_PAGES, Step.STORAGE]  # type: ignore[union-attr]
-    assert actions[-1] == SayToPeer(A, OpenStorage(A, ORDER.epoch))
+    assert actions[-1] == SendToPeer(A, OpenStorage(A, ORDER.epoch))
     state, actions = step(state, PeerSaid(A, StorageOpened(A)), AFTER_ONE, shared, 1.0)
     assert isinstance(state, Deciding)
     assert isinstance(actions[0].message, Consented)  # type: ignore[union-attr]
@@ -164,7 +164,7 @@ def test_without_a_coordinator_the_guest_is_not_paused_and_no_further_round_is_s
     state, actions = step(state, LeaderHeard(), AFTER_ONE, here(), 4.0)
 
     assert isinstance(state, Pausing)
-    assert state.switch.trip.waited_s == 3.0
+    assert state.switchover.precopy.waited_s == 3.0
     assert actions == (SetHolds(VM, ORDER.epoch, Hold.ATTEMPT),)
 
 
@@ -181,7 +181,7 @@ def test_pages_travel_before_the_switch_where_the_target_cannot_do_without_them(
     assert isinstance(state, Pausing)
     assert actions == (SetHolds(VM, ORDER.epoch, Hold.ATTEMPT),)
     reason = "1 round is over. Not after the switch, but before it: the target says that"
-    assert state.switch.trip.stop_reason == f"{reason} its kernel cannot."
+    assert state.switchover.precopy.stop_reason == f"{reason} its kernel cannot."
 
     state, actions = step(state, GuestPaused(VM, 9, 0.001), AFTER_ONE, here(), 2.0)
     assert isinstance(actions[0], SendLastPages)
@@ -252,7 +252,7 @@ def digest_told() -> State:
     state, actions = step(state, GuestPaused(VM, 9, 0.001), ORDER, here(), 1.0)
     assert actions[:-1] == (SendLate(A, 1, 0), DigestMemory(A, Verify.FULL))
     state, actions = step(state, MemoryDigested(A, b"d", 0.25), ORDER, here(), 1.25)
-    assert actions == (SayToPeer(A, DeviceState(A, VM, ORDER.epoch, 1, 9, b"d")),)
+    assert actions == (SendToPeer(A, DeviceState(A, VM, ORDER.epoch, 1, 9, b"d")),)
     return state
 
 
@@ -288,7 +288,7 @@ def test_pages_that_are_lost_here_end_the_service_and_say_so() -> None:
     state, actions = step(SERVING, VmLost("its worker ended"), ORDER, here(), 2.0)
 
     assert isinstance(state, Done)
-    told = [action.message for action in actions if isinstance(action, Tell)]
+    told = [action.message for action in actions if isinstance(action, SendToCoordinator)]
     assert [type(message) for message in told] == [Ended]
 
 

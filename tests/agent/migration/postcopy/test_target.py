@@ -3,14 +3,7 @@ from dataclasses import replace
 import pytest
 
 import agent.actions
-from agent.actions import (
-    Announce,
-    CloseAttempt,
-    DestroyVm,
-    SayToPeer,
-    SetHolds,
-    Tell,
-)
+from agent.actions import Announce, CloseAttempt, DestroyVm, SendToCoordinator, SendToPeer, SetHolds
 from agent.config import Limits
 from agent.events import (
     GuestResumed,
@@ -74,12 +67,12 @@ def test_a_post_copy_that_meets_no_trouble() -> None:
     state, actions = step(state, PeerSaid(A, MissingNamed(A)), ORDER, here(), 1.0)
     assert actions == (CountMissing(A),)
     state, actions = step(state, MissingCounted(A, 4), ORDER, here(), 1.0)
-    assert actions == (SayToPeer(A, MissingTaken(A, 4)),)
+    assert actions == (SendToPeer(A, MissingTaken(A, 4)),)
     assert state == Received(Missing(4))
     state, actions = step(state, PeerSaid(A, OpenStorage(A, E)), ORDER, here(), 1.0)
     assert actions == (agent.actions.OpenStorage(A, VM, Epoch(E + 1)),)
     state, actions = step(state, StorageDone(A), ORDER, here(), 1.0)
-    assert actions == (SayToPeer(A, StorageOpened(A)),)
+    assert actions == (SendToPeer(A, StorageOpened(A)),)
     state, actions = step(state, LateLanded(A, 6), ORDER, here(), 1.0)
     assert (state, actions) == (Prepared(missing=Missing(6, has_late=True)), ())
 
@@ -93,7 +86,7 @@ def test_a_post_copy_that_meets_no_trouble() -> None:
     assert actions == (Announce(VM, Epoch(5)),), "the attempt goes on: nothing is ended yet"
     state, actions = step(state, PullDone(A), ORDER, here(), 2.0)
     assert isinstance(state, Done)
-    assert actions == (CloseAttempt(A), Tell(state.ended))
+    assert actions == (CloseAttempt(A), SendToCoordinator(state.ended))
     assert [part.name for part in state.ended.parts] == ["resume"]
 
 
@@ -105,7 +98,7 @@ def test_more_pages_may_be_named_as_missing() -> None:
 
     state, actions = step(state, MissingCounted(A, 61), ORDER, here(), 1.0)
 
-    assert (state, actions) == (Received(Missing(61)), (SayToPeer(A, MissingTaken(A, 61)),))
+    assert (state, actions) == (Received(Missing(61)), (SendToPeer(A, MissingTaken(A, 61)),))
 
 
 @pytest.mark.parametrize(
@@ -154,7 +147,7 @@ def test_the_digest_is_taken_when_the_late_pages_are_there(is_late_first: bool) 
     assert actions == (agent.actions.DigestMemory(A, ORDER.verify),)
     state, actions = step(state, MemoryDigested(A, b"d", 0.5), ORDER, here(), 1.5)
 
-    assert actions == (SayToPeer(A, StateReceived(A, b"d", 0.5)),)
+    assert actions == (SendToPeer(A, StateReceived(A, b"d", 0.5)),)
     assert state == Received(Missing(63, has_late=True))
 
 
@@ -171,7 +164,7 @@ def test_a_place_whose_kernel_cannot_do_without_pages_says_so_and_gets_them_all_
     state, actions = step(Receiving(0), cannot, ORDER, here(), 1.0)
 
     assert state == Receiving(0)
-    assert actions == (SayToPeer(A, MissingTaken(A, 0, "its kernel cannot.")),)
+    assert actions == (SendToPeer(A, MissingTaken(A, 0, "its kernel cannot.")),)
 
 
 @pytest.mark.parametrize("state", [Prepared(), Received(), PULLING])
@@ -187,7 +180,7 @@ def test_pages_that_all_came_before_the_first_step_need_no_more_waiting() -> Non
     state, actions = step(state, GuestResumed(VM), ORDER, here(), 2.0)
 
     assert isinstance(state, Done)
-    assert [type(action) for action in actions] == [Announce, CloseAttempt, Tell]
+    assert [type(action) for action in actions] == [Announce, CloseAttempt, SendToCoordinator]
 
 
 def test_a_source_that_cannot_be_reached_has_its_time_from_the_first_break_on() -> None:
@@ -225,7 +218,7 @@ def test_a_lost_source_costs_the_vm_and_it_is_said_how_much_was_missing(
     assert (lose.vm, lose.epoch) == (VM, Epoch(5))
     assert lose.reason.startswith("The source was lost with 7 pages that had not come (")
     assert lose.reason.endswith(f"The memory of {VM} is gone.")
-    assert isinstance(told, Tell)
+    assert isinstance(told, SendToCoordinator)
     assert isinstance(told.message, Ended)
 
 
@@ -246,4 +239,4 @@ def test_a_vm_that_is_stopped_while_pages_are_missing_ends_the_attempt() -> None
     state, actions = step(PULLING, VmLost("it is being stopped"), ORDER, here(), 2.0)
 
     assert isinstance(state, Done)
-    assert [type(action) for action in actions] == [CloseAttempt, Tell]
+    assert [type(action) for action in actions] == [CloseAttempt, SendToCoordinator]

@@ -38,7 +38,7 @@ from protocol.names import (
     VolumeName,
     Workload,
 )
-from protocol.workload import LOG_PLACES
+from protocol.workload import LOG_BLOCKS
 from tests.agent.io.machine import (
     PATIENCE_S,
     VM,
@@ -146,7 +146,7 @@ async def stalled_in_reads(machine: Machine, volume: ModelVolume) -> None:
     def is_full() -> bool:
         """The log is: nothing is begun any more, before a flush."""
         begun, flushed = (int(memory[0, word]) for word in (disk_guest.NEXT, disk_guest.FIRST))
-        return begun - flushed > LOG_PLACES
+        return begun - flushed > LOG_BLOCKS
 
     while True:
         volume.flows.clear()

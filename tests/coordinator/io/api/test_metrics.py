@@ -22,7 +22,7 @@ ROUND = RoundRecord(0, 100, 1, 400_000, 0.1, 7)
 
 
 def picture(stage: Stage, phase: Phase = Phase.LEADING) -> Picture:
-    return picture_of(stage.scene, phase, {})
+    return picture_of(stage.state, phase, {})
 
 
 def told(picture: Picture, **events: int) -> dict[str, Metric]:
@@ -100,7 +100,7 @@ def test_a_migration_under_way_tells_what_it_has_sent_and_how_fast() -> None:
     row = stage.attempt()
     under_way = {row.id: Conducted(Travelling(), 98.0, pages_sent=1000)}
 
-    metrics = told(picture_of(stage.scene, Phase.LEADING, under_way))
+    metrics = told(picture_of(stage.state, Phase.LEADING, under_way))
 
     assert value(metrics["hvlab_migration_sent_bytes"], vm="sql01") == 1000 * PAGE_BYTES
     assert value(metrics["hvlab_migration_sent_bytes_per_second"]) == 500 * PAGE_BYTES

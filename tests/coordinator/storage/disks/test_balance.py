@@ -17,11 +17,11 @@ from tests.coordinator.stage import LAB, Stage, life
 def owned_by(nodes: str, personality: Personality = Personality.R2012) -> Stage:
     """A disk for each letter, owned by that node; all nodes reach all of them."""
     stage = Stage()
-    cluster = stage.scene.book.cluster
+    cluster = stage.state.cache.cluster
     assert cluster is not None
     stage.put(CLUSTER, replace(cluster, personality=personality).data())
     for name in "abc":
-        stage.scene.regroup.proven.add(life(name))
+        stage.state.regroup.proven.add(life(name))
     disks = [DiskId(f"600{number}") for number in range(len(nodes))]
     lives = tuple(Registrant(life(name), 1) for name in "abc")
     for number, (disk, node) in enumerate(zip(disks, nodes, strict=True), start=1):
@@ -43,21 +43,21 @@ def owned_by(nodes: str, personality: Personality = Personality.R2012) -> Stage:
 def test_a_disk_moves_from_who_owns_most_to_who_owns_fewest() -> None:
     stage = owned_by("aaab")
 
-    assert balance.next_move(stage.scene) == MoveDisk(None, DiskId("6000"), NodeName("c"))
+    assert balance.next_move(stage.state) == MoveDisk(None, DiskId("6000"), NodeName("c"))
 
 
 @pytest.mark.parametrize("nodes", ["", "a", "ab", "abc", "aabc", "aabbcc", "aabbc"])
 def test_owners_that_are_one_apart_stay(nodes: str) -> None:
-    assert balance.next_move(owned_by(nodes).scene) is None
+    assert balance.next_move(owned_by(nodes).state) is None
 
 
 def test_the_cluster_of_2008_r2_moves_nothing_by_itself() -> None:
-    assert balance.next_move(owned_by("aaaa", Personality.R2008).scene) is None
+    assert balance.next_move(owned_by("aaaa", Personality.R2008).state) is None
 
 
 def test_nothing_moves_while_anything_else_does() -> None:
     stage = owned_by("aaab")
-    row = stage.scene.book.disks[DiskId("6003")]
+    row = stage.state.cache.disks[DiskId("6003")]
     stage.put(disk_key(row.id), replace(row, state=DiskState.RELEASING).data())
 
-    assert balance.next_move(stage.scene) is None
+    assert balance.next_move(stage.state) is None

@@ -36,7 +36,7 @@ def test_without_a_fence_or_an_oath_nothing_moves() -> None:
     refusal = world.ask(ForceDisk("Volume1", False))
     assert isinstance(refusal, Declined)
     assert (refusal.status, refusal.code) == (409, "oath-missing")
-    assert f"The keys of {life} have not been removed from Cluster Disk 1" in refusal.sentence
+    assert f"The keys of {life} have not been removed from Cluster Disk 1" in refusal.message
     assert disk_row(world, disk)["state"] == "Offline"
     assert 9075 not in world.events()
 
@@ -72,5 +72,5 @@ def test_nobody_can_swear_that_a_node_is_off_that_lives() -> None:
     refusal = world.ask(ForceDisk("Volume1", True))
 
     assert isinstance(refusal, Declined)
-    assert (refusal.code, world[owner].incarnation in refusal.sentence) == ("node-lives", True)
+    assert (refusal.code, world[owner].incarnation in refusal.message) == ("node-lives", True)
     assert disk_row(world, disk)["state"] == "Offline"

@@ -180,43 +180,43 @@ def test_who_is_in_no_held_view_has_to_go_with_every_key() -> None:
     stage = staged(
         Registrant(life("a"), 2), Registrant(life("b", 7), 1), Registrant(life("c"), 1, 3)
     )
-    row = stage.scene.book.disks[DISK]
+    row = stage.state.cache.disks[DISK]
 
-    assert fencing.departed(stage.scene, row) == [
+    assert fencing.departed(stage.state, row) == [
         FencedLife(life("b", 7), GENERATION_LAST),
         FencedLife(life("c"), 3),
     ]
-    assert not fencing.may_move(stage.scene, row)
+    assert not fencing.may_move(stage.state, row)
 
 
 def test_only_what_was_fenced_far_enough_is_taken_off_and_who_lives_on_stays() -> None:
     stage = staged(Registrant(life("b", 7), 1), Registrant(life("c"), 1, 3))
 
-    assert TakeFenced(DISK, (FencedLife(life("c"), 2),)).draft(stage.scene) is None
+    assert TakeFenced(DISK, (FencedLife(life("c"), 2),)).prepare(stage.state) is None
     stage.write(TakeFenced(DISK, (FencedLife(life("c"), 3), FencedLife(life("a")))))
-    registrants = stage.scene.book.disks[DISK].registrants
+    registrants = stage.state.cache.disks[DISK].registrants
     assert registrants == (Registrant(life("b", 7), 1), Registrant(life("c"), 1))
     stage.write(TakeFenced(DISK, (FencedLife(life("b", 7)),)))
-    assert stage.scene.book.disks[DISK].registrants == (Registrant(life("c"), 1),)
+    assert stage.state.cache.disks[DISK].registrants == (Registrant(life("c"), 1),)
 
 
 def test_only_members_are_admitted_and_the_view_is_compared() -> None:
     stage = staged()
 
-    assert Admit(DISK, life("a", 2), 1).draft(stage.scene) is None
+    assert Admit(DISK, life("a", 2), 1).prepare(stage.state) is None
     assert VIEW in stage.compared(Admit(DISK, life("a"), 1))
     stage.write(Admit(DISK, life("a"), 1))
-    assert Admit(DISK, life("a"), 1).draft(stage.scene) is None
+    assert Admit(DISK, life("a"), 1).prepare(stage.state) is None
     stage.write(Admit(DISK, life("a"), 2))
-    assert stage.scene.book.disks[DISK].registrants == (Registrant(life("a"), 2),)
+    assert stage.state.cache.disks[DISK].registrants == (Registrant(life("a"), 2),)
 
 
 def test_who_is_to_be_fenced_is_not_admitted_again_before() -> None:
     stage = staged(Registrant(life("a"), 1))
     stage.write(Banish(DISK, life("a")))
 
-    assert Admit(DISK, life("a"), 2).draft(stage.scene) is None
-    assert fencing.departed(stage.scene, stage.scene.book.disks[DISK]) == [FencedLife(life("a"))]
+    assert Admit(DISK, life("a"), 2).prepare(stage.state) is None
+    assert fencing.departed(stage.state, stage.state.cache.disks[DISK]) == [FencedLife(life("a"))]
 
 
 @pytest.mark.parametrize("state", list(DiskState))

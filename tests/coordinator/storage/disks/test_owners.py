@@ -9,7 +9,7 @@ from coordinator.storage.disks.owners import LoseOwner, Own, TakeFormatted, Take
 from coordinator.storage.disks.plans import MoveDisk, Release
 from coordinator.storage.disks.states import MOVES, moved
 from coordinator.store.disk_rows import DiskRow, DiskState, Registrant, disk_key
-from coordinator.txn.writer import Draft, Plan
+from coordinator.txn.writer import Plan, WriteSet
 from protocol.disks import DiskContent, DiskId, DiskRole, DiskStatus, registration_key
 from protocol.messages import DiskReport
 from protocol.names import Epoch, NodeName, Term, VolumeName
@@ -36,7 +36,7 @@ def staged(state: DiskState, owner: str = "a", number: int = 1, **fields: Any) -
 
 
 def row_of(stage: Stage) -> DiskRow:
-    return stage.scene.book.disks[DISK]
+    return stage.state.cache.disks[DISK]
 
 
 @pytest.mark.parametrize("state", list(DiskState))
@@ -59,10 +59,10 @@ PLANS: dict[str, Plan] = {
 @pytest.mark.parametrize("event", sorted(PLANS))
 def test_plans_write_what_the_table_says_and_nothing_else(state: DiskState, event: str) -> None:
     stage = staged(state)
-    draft = PLANS[event].draft(stage.scene)
+    write_set = PLANS[event].prepare(stage.state)
 
-    assert isinstance(draft, Draft) is ((state, event) in MOVES)
-    if isinstance(draft, Draft):
+    assert isinstance(write_set, WriteSet) is ((state, event) in MOVES)
+    if isinstance(write_set, WriteSet):
         stage.write(PLANS[event])
         assert row_of(stage).state is MOVES[state, event]
 
@@ -79,12 +79,12 @@ def test_only_the_owner_under_its_very_epoch_is_believed(
         TakeReleased(DISK, life(name), Epoch(epoch), is_clean=True),
         TakeFormatted(DISK, life(name), Epoch(epoch), "label"),
     ):
-        assert plan.draft(stage.scene) is None
+        assert plan.prepare(stage.state) is None
 
 
 def test_an_owner_in_the_held_view_is_not_lost() -> None:
     stage = staged(DiskState.ONLINE)
-    assert LoseOwner(DISK, life("a")).draft(stage.scene) is None
+    assert LoseOwner(DISK, life("a")).prepare(stage.state) is None
 
     stage = staged(DiskState.ONLINE, number=7)
     assert ids_of(stage.write(LoseOwner(DISK, life("a", 7)))) == [9066]
@@ -104,7 +104,7 @@ def test_after_an_unclean_release_nobody_is_given_it_before_the_fence() -> None:
     stage.write(TakeReleased(DISK, life("a"), E3, is_clean=False, generation=2))
 
     assert row_of(stage).registrant(life("a")) == Registrant(life("a"), 1, fenced_to=2)
-    assert Own(DISK).draft(stage.scene) is None
+    assert Own(DISK).prepare(stage.state) is None
 
 
 def test_an_epoch_on_the_disk_is_gone_above() -> None:
@@ -123,14 +123,14 @@ def test_a_disk_that_leaves_is_online_first_and_then_released() -> None:
     stage.write(Release(DISK))
     stage.write(TakeReleased(DISK, life("a"), E3, is_clean=False, generation=1))
 
-    assert DISK not in stage.scene.book.disks
-    assert [r.incarnation for r in stage.scene.book.gone_disks[DISK].registrants]
+    assert DISK not in stage.state.cache.disks
+    assert [r.incarnation for r in stage.state.cache.gone_disks[DISK].registrants]
 
 
 def test_a_disk_is_mounted_only_after_it_was_formatted() -> None:
     stage = staged(DiskState.PENDING, format_as="label")
-    assert TakeOwned(DISK, life("a"), E3).draft(stage.scene) is None
-    assert TakeFormatted(DISK, life("a"), E3, "another").draft(stage.scene) is None
+    assert TakeOwned(DISK, life("a"), E3).prepare(stage.state) is None
+    assert TakeFormatted(DISK, life("a"), E3, "another").prepare(stage.state) is None
     stage.write(TakeFormatted(DISK, life("a"), E3, "label"))
     stage.write(TakeOwned(DISK, life("a"), E3))
 

@@ -87,7 +87,7 @@ def test_it_is_nothing_else_meanwhile() -> None:
     ):
         refusal = world.ask(request)
         assert isinstance(refusal, Declined), request
-        assert "it is Witness" in refusal.sentence
+        assert "it is Witness" in refusal.message
     assert isinstance(world.ask(MoveClusterDisk("Cluster Disk 1", None)), Declined)
     assert isinstance(world.ask(AddClusterDisk(first)), Declined)
 
@@ -163,7 +163,7 @@ def test_a_disk_that_holds_something_or_is_too_small_is_refused(
     refusal = world.ask(chosen("Cluster Disk 1"))
 
     assert isinstance(refusal, Declined)
-    assert says in refusal.sentence
+    assert says in refusal.message
 
 
 def test_what_is_no_disk_that_could_be_a_witness_is_refused() -> None:
@@ -177,7 +177,7 @@ def test_what_is_no_disk_that_could_be_a_witness_is_refused() -> None:
     ):
         refusal = world.ask(chosen(path, kind))
         assert isinstance(refusal, Declined), path
-        assert says in refusal.sentence
+        assert says in refusal.message
     assert san.luns[first].content is DiskContent.OURS
 
 
@@ -192,7 +192,7 @@ def test_a_disk_that_one_node_does_not_see_is_refused() -> None:
     refusal = world.ask(chosen(f"lun:{strange}"))
 
     assert isinstance(refusal, Declined)
-    assert "is not seen by b, c" in refusal.sentence
+    assert "is not seen by b, c" in refusal.message
 
 
 def test_a_new_cluster_has_it_before_any_node_has_told_of_its_disks() -> None:

@@ -77,8 +77,8 @@ def test_a_new_vm_of_the_name_and_the_volume_wait_until_the_files_are_gone() -> 
     assert isinstance(again, Declined)
     assert isinstance(away, Declined)
     assert (again.status, again.code) == (away.status, away.code) == (409, "files-remain")
-    assert "earlier VM 'sql01' are still being removed from Volume1" in again.sentence
-    assert "deleted VMs (sql01)" in away.sentence
+    assert "earlier VM 'sql01' are still being removed from Volume1" in again.message
+    assert "deleted VMs (sql01)" in away.message
     san.cannot_remove = ""
     world.after(5)
     assert isinstance(world.ask(CreateVm(SQL, on_volume(), A, True)), Accepted)
@@ -139,7 +139,7 @@ def test_a_late_word_of_an_older_vm_or_of_no_owner_counts_for_nothing() -> None:
     world, _, disk = with_deleted("it is busy")
     row = world.row(f"disk/{disk}")
     owner, epoch = Incarnation(str(row["owner_incarnation"])), Epoch(int(str(row["epoch"])))
-    scene = world.core._desk.scene
+    state = world.core._context.state
 
     for said in (
         TakeFilesRemoved(disk, SQL, Epoch(0), owner, epoch),
@@ -147,8 +147,8 @@ def test_a_late_word_of_an_older_vm_or_of_no_owner_counts_for_nothing() -> None:
         TakeFilesRemoved(disk, SQL, Epoch(1), owner, Epoch(epoch - 1)),
         TakeFilesRemoved(DiskId("other"), SQL, Epoch(1), owner, epoch),
     ):
-        assert said.draft(scene) is None, said
-    assert TakeFilesRemoved(disk, SQL, Epoch(1), owner, epoch).draft(scene) is not None
+        assert said.prepare(state) is None, said
+    assert TakeFilesRemoved(disk, SQL, Epoch(1), owner, epoch).prepare(state) is not None
     agent = world[str(row["owner"])]
     head = agent.known, agent.term, agent.incarnation
     agent.say(FilesRemoved(*head, disk, epoch, SQL, Epoch(1), "no"))

@@ -128,7 +128,7 @@ def test_only_a_disk_of_available_storage_is_taken_and_only_once() -> None:
     again = world.ask(create(VmName("sql02")))
     assert isinstance(again, Declined)
     assert (again.code, again.status) == ("not-available-storage", 409)
-    assert "delete the VM" in again.sentence
+    assert "delete the VM" in again.message
 
 
 def test_a_virtual_disk_that_does_not_fit_is_refused() -> None:
@@ -145,7 +145,7 @@ def test_its_owner_is_changed_by_moving_the_group_only() -> None:
     refusal = world.ask(MoveClusterDisk(DISK, B))
     assert isinstance(refusal, Declined)
     assert refusal.code == "use-group"
-    assert "group move sql01" in refusal.sentence
+    assert "group move sql01" in refusal.message
     refusal = world.ask(RemoveClusterDisk(DISK))
     assert isinstance(refusal, Declined)
     assert refusal.code == "not-available-storage"

@@ -204,7 +204,7 @@ def test_consent_of_another_life_or_another_move_counts_for_nothing() -> None:
     assert row(world).spec.volumes == (V1,)
     says(world, "a", StorageMirrored, 7)
     assert row(world).spec.volumes == (V1,)
-    assert SwitchMove(SQL, 1, world["b"].incarnation).draft(world.core._desk.scene) is None
+    assert SwitchMove(SQL, 1, world["b"].incarnation).prepare(world.core._context.state) is None
 
 
 def test_a_move_and_a_live_migration_exclude_each_other() -> None:
@@ -218,7 +218,7 @@ def test_a_move_and_a_live_migration_exclude_each_other() -> None:
     world, _, _ = moving()
     refused = world.ask(MigrateVm(SQL, B, "", Verify.OFF))
     assert isinstance(refused, Declined)
-    assert (refused.code, refused.sentence) == (
+    assert (refused.code, refused.message) == (
         "vm-storage-moving",
         "The files of VM sql01 are being moved to Volume2: cancel that or wait for its end.",
     )
@@ -236,7 +236,7 @@ def test_what_cannot_be_is_refused_with_a_sentence() -> None:
     def code(vm: str, volume: str) -> str:
         answer = world.ask(MoveVmStorage(VmName(vm), volume))
         assert isinstance(answer, Declined), answer
-        assert answer.sentence.endswith(".")
+        assert answer.message.endswith(".")
         return answer.code
 
     assert code("nobody", "Volume2") == "unknown-vm"

@@ -13,7 +13,7 @@ from coordinator.requests import CreateVm
 from coordinator.storage.vm import requirements
 from coordinator.store.disk_rows import DiskRow, DiskState, Registrant, disk_key
 from coordinator.store.rows import VmRow, vm_key
-from coordinator.txn.writer import Draft, Plan
+from coordinator.txn.writer import Plan, WriteSet
 from protocol.disks import (
     DiskContent,
     DiskId,
@@ -55,8 +55,8 @@ def reports(stage: Stage, name: str, access: VolumeAccess, epoch: int = 3, **fie
 def test_a_vm_that_has_no_files_on_volumes_needs_nothing_of_them() -> None:
     stage = staged(state=DiskState.OFFLINE)
 
-    assert requirements.why_waits(stage.scene, spec()) == ""
-    assert requirements.may_run(stage.scene, A, spec())
+    assert requirements.why_waits(stage.state, spec()) == ""
+    assert requirements.may_run(stage.state, A, spec())
 
 
 @pytest.mark.parametrize(
@@ -72,8 +72,8 @@ def test_a_vm_that_has_no_files_on_volumes_needs_nothing_of_them() -> None:
 def test_what_it_waits_for_is_said(fields: dict[str, Any], words: str) -> None:
     stage = staged(**fields)
 
-    assert words in requirements.why_waits(stage.scene, STORED)
-    assert not requirements.may_run(stage.scene, A, STORED)
+    assert words in requirements.why_waits(stage.state, STORED)
+    assert not requirements.may_run(stage.state, A, STORED)
 
 
 @pytest.mark.parametrize("access", list(VolumeAccess))
@@ -82,8 +82,8 @@ def test_only_who_reaches_the_volume_may_run_it(access: VolumeAccess) -> None:
     reports(stage, "b", access)
 
     usable = access in (VolumeAccess.DIRECT, VolumeAccess.REDIRECTED)
-    assert requirements.may_run(stage.scene, B, STORED) is usable
-    assert requirements.may_run(stage.scene, A, STORED)
+    assert requirements.may_run(stage.state, B, STORED) is usable
+    assert requirements.may_run(stage.state, A, STORED)
 
 
 def test_an_older_epoch_or_a_volume_that_cannot_be_written_does_not_count() -> None:
@@ -91,16 +91,16 @@ def test_an_older_epoch_or_a_volume_that_cannot_be_written_does_not_count() -> N
     reports(stage, "a", VolumeAccess.DIRECT, epoch=2)
     reports(stage, "b", VolumeAccess.DIRECT, is_read_only=True)
 
-    assert not requirements.may_run(stage.scene, A, STORED)
-    assert not requirements.may_run(stage.scene, B, STORED)
+    assert not requirements.may_run(stage.state, A, STORED)
+    assert not requirements.may_run(stage.state, B, STORED)
 
 
 def test_direct_access_needs_a_registration_that_is_in_the_row() -> None:
     stage = staged(registrants=(Registrant(life("a"), 1), Registrant(life("c"), 1)))
 
-    assert not requirements.is_reached(stage.scene, B, STORED)
+    assert not requirements.is_reached(stage.state, B, STORED)
     reports(stage, "b", VolumeAccess.REDIRECTED)
-    assert requirements.is_reached(stage.scene, B, STORED)
+    assert requirements.is_reached(stage.state, B, STORED)
 
 
 SQL, Q1 = VmName("sql01"), RequestId(1)
@@ -125,8 +125,8 @@ def test_whatever_gives_a_vm_to_a_node_rests_on_the_disks_of_its_files(
     if vm is not None:
         stage.put(vm_key(SQL), vm.data())
 
-    draft = plan.draft(stage.scene)
+    write_set = plan.prepare(stage.state)
 
-    assert isinstance(draft, Draft), draft
-    assert dict(draft.puts)[vm_key(SQL)]["owner_incarnation"] == life("a")
-    assert disk_key(DISK) in draft.relies
+    assert isinstance(write_set, WriteSet), write_set
+    assert dict(write_set.puts)[vm_key(SQL)]["owner_incarnation"] == life("a")
+    assert disk_key(DISK) in write_set.read_set

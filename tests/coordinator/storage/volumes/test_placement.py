@@ -43,7 +43,7 @@ def staged(*free_bytes: int, **fields: Any) -> Stage:
 
 
 def chosen(stage: Stage, wanted: VmSpec = WITH_DISK) -> str:
-    found = proposed(stage.scene, wanted)
+    found = proposed(stage.state, wanted)
     assert isinstance(found, VmSpec), found
     assert {disk.volume for disk in found.disks} <= {found.home}
     return found.home
@@ -70,11 +70,11 @@ def test_a_volume_on_which_nothing_can_be_made_is_not_proposed(fields: dict[str,
 
 
 def test_without_room_anywhere_it_is_refused_and_the_way_out_named() -> None:
-    found = proposed(staged(MIB, 7 * MIB).scene, WITH_DISK)
+    found = proposed(staged(MIB, 7 * MIB).state, WITH_DISK)
 
     assert isinstance(found, Declined)
     assert (found.status, found.code) == (409, "no-volume")
-    assert "None of Volume1, Volume2 is online with 8388608 bytes free" in found.sentence
+    assert "None of Volume1, Volume2 is online with 8388608 bytes free" in found.message
 
 
 def test_a_volume_that_is_named_stays() -> None:

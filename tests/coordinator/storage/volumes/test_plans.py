@@ -45,7 +45,7 @@ def test_shared_volumes_are_enabled_once_and_the_second_time_is_harmless() -> No
     assert world.events().count(9068) == 1
     refusal = world.ask(SetProperty("EnableSharedVolumes", "Disabled"))
     assert isinstance(refusal, Declined)
-    assert "cannot be disabled (5947)" in refusal.sentence
+    assert "cannot be disabled (5947)" in refusal.message
 
 
 def test_a_volume_is_on_every_node_under_the_same_name_and_epoch() -> None:
@@ -109,7 +109,7 @@ def test_moving_a_shared_volume_as_a_disk_names_the_right_command() -> None:
 
     refusal = world.ask(MoveClusterDisk("Cluster Disk 1", None))
     assert isinstance(refusal, Declined)
-    assert (refusal.code, "5948" in refusal.sentence) == ("use-csv", True)
+    assert (refusal.code, "5948" in refusal.message) == ("use-csv", True)
 
 
 def test_maintenance_of_a_volume_is_refused_for_a_disk_that_is_none() -> None:
@@ -148,7 +148,7 @@ def test_a_volume_goes_back_to_available_storage_once_no_vm_has_files_there() ->
     world.ask(CreateVm(SQL, on_volume(), A, False))
     refusal = world.ask(RemoveSharedVolume("Volume1"))
     assert isinstance(refusal, Declined)
-    assert "files of sql01 (5947)" in refusal.sentence
+    assert "files of sql01 (5947)" in refusal.message
     assert isinstance(world.ask(RenameSharedVolume("Volume1", "Data")), Declined)
 
     world, san, disk = shared()
@@ -194,7 +194,7 @@ def test_a_check_is_answered_by_the_owner_or_not_at_all() -> None:
     assert world.ask(CheckSharedVolume("Volume1")) is None
     assert isinstance(world.ask(CheckSharedVolume("Volume7")), Declined)
     world.after(30)
-    assert any("has not answered" in getattr(a, "sentence", "") for a in world.answers.values())
+    assert any("has not answered" in getattr(a, "message", "") for a in world.answers.values())
 
 
 def test_what_nodes_report_becomes_events_once() -> None:

@@ -5,7 +5,7 @@ import pytest
 from agent.vm.io.control_block import ControlBlock, WorkerState
 from lab.errors import LabError
 from lab.process.procfs import Process
-from lab.recording.worker_probe import Witness
+from lab.recording.worker_probe import WorkerProbe
 from lab.scenarios.live.observe import check_one_runs
 from lab.scenarios.live.runner import moments
 from lab.scenarios.script import parse
@@ -15,21 +15,24 @@ RUNNING, PAUSED = WorkerState.RUNNING, WorkerState.PAUSED
 
 
 @pytest.fixture
-def copies() -> Iterator[list[Witness]]:
+def copies() -> Iterator[list[WorkerProbe]]:
     made = [
-        Witness(node, "a", Process(1, 1), ControlBlock.create(node)) for node in ("node1", "node2")
+        WorkerProbe(node, "a", Process(1, 1), ControlBlock.create(node))
+        for node in ("node1", "node2")
     ]
     yield made
     for one in made:
         one.close()
 
 
-def say(one: Witness, state: WorkerState, changed_s: int, beat_s: int) -> None:
+def say(one: WorkerProbe, state: WorkerState, changed_s: int, beat_s: int) -> None:
     one.control.answer(1, state, Epoch(1), changed_s * 10**9)
     one.control.beat(0, 0, beat_s * 10**9)
 
 
-def test_two_guests_that_make_steps_since_both_began_are_an_error(copies: list[Witness]) -> None:
+def test_two_guests_that_make_steps_since_both_began_are_an_error(
+    copies: list[WorkerProbe],
+) -> None:
     say(copies[0], RUNNING, changed_s=1, beat_s=7)
     say(copies[1], RUNNING, changed_s=5, beat_s=6)
 
@@ -39,7 +42,7 @@ def test_two_guests_that_make_steps_since_both_began_are_an_error(copies: list[W
 
 @pytest.mark.parametrize("state", [PAUSED, RUNNING])
 def test_one_that_made_its_last_step_before_the_other_began_is_none(
-    copies: list[Witness], state: WorkerState
+    copies: list[WorkerProbe], state: WorkerState
 ) -> None:
     say(copies[0], state, changed_s=1, beat_s=4)
     say(copies[1], RUNNING, changed_s=5, beat_s=6)

@@ -19,7 +19,7 @@ from agent.migration.stream.io.codecs import StreamEncoder, decoder_for, encoder
 from agent.migration.stream.io.receiver import Arrival, PageReceiver, RoundReceived
 from agent.migration.stream.io.sender import PageSender, RoundSent
 from protocol.errors import BadBatch
-from protocol.migration_options import Compress, Travel
+from protocol.migration_options import Compress, MigrationOptions
 from protocol.names import PAGE_BYTES, AttemptId
 from tests.agent.migration.stream.contents import empty, half_random, random_pages, text_pages
 
@@ -54,7 +54,7 @@ class Way:
 
 
 @contextmanager
-def way(travel: Travel, vm_pages: int = VM_PAGES) -> Iterator[Way]:
+def way(travel: MigrationOptions, vm_pages: int = VM_PAGES) -> Iterator[Way]:
     arrivals: queue.Queue[Arrival] = queue.Queue()
     fresh = np.ones(vm_pages, np.bool_)
     with ExitStack() as opened:
@@ -124,7 +124,7 @@ def writing(memory: VmMemory) -> Iterator[None]:
 def test_memories_are_the_same_in_the_end(
     compress: Compress, delta_bytes: int, streams: int, checked: bool
 ) -> None:
-    travel = Travel(streams, compress, delta_bytes=delta_bytes, checked=checked)
+    travel = MigrationOptions(streams, compress, delta_bytes=delta_bytes, checked=checked)
     with way(travel) as path:
         fill(path.source)
         with writing(path.source):
@@ -144,12 +144,12 @@ def test_memories_are_the_same_in_the_end(
 
 
 def test_a_choice_that_changes_nothing_costs_nothing() -> None:
-    assert encoders_for(Travel(streams=4), VM_PAGES) == []
+    assert encoders_for(MigrationOptions(streams=4), VM_PAGES) == []
 
 
 def test_pages_with_64_changed_bytes_take_a_few_percent_of_themselves() -> None:
     generator = np.random.default_rng(1)
-    with way(Travel(delta_bytes=64 * MIB)) as path:
+    with way(MigrationOptions(delta_bytes=64 * MIB)) as path:
         fill(path.source)
         path.source.array[HOT] = random_pages(len(HOT), 9)
         path.send(0, all_pages(VM_PAGES))
@@ -165,7 +165,7 @@ def test_pages_with_64_changed_bytes_take_a_few_percent_of_themselves() -> None:
 
 def test_a_page_that_was_zero_between_is_sent_whole() -> None:
     some = runs_from_numbers(np.array([7]))
-    with way(Travel(delta_bytes=64 * MIB), 16) as path:
+    with way(MigrationOptions(delta_bytes=64 * MIB), 16) as path:
         path.source.array[:] = random_pages(16)
         path.send(0, all_pages(16))
         kept = path.source.array[7].copy()
@@ -179,7 +179,7 @@ def test_a_page_that_was_zero_between_is_sent_whole() -> None:
 
 
 def test_text_is_packed_on_a_slow_wire_without_being_told() -> None:
-    with way(Travel(compress=Compress.AUTO, rate_bytes_per_s=20_000_000)) as path:
+    with way(MigrationOptions(compress=Compress.AUTO, rate_bytes_per_s=20_000_000)) as path:
         path.source.array[:] = text_pages(VM_PAGES)
         sent = path.send(0, all_pages(VM_PAGES))
         assert sent.packed_pages >= 0.5 * VM_PAGES
@@ -187,7 +187,7 @@ def test_text_is_packed_on_a_slow_wire_without_being_told() -> None:
 
 
 def test_random_pages_are_not_packed_and_soon_hardly_tried() -> None:
-    with way(Travel(compress=Compress.AUTO, rate_bytes_per_s=200_000_000)) as path:
+    with way(MigrationOptions(compress=Compress.AUTO, rate_bytes_per_s=200_000_000)) as path:
         path.source.array[:] = random_pages(VM_PAGES)
         sent = path.send(0, all_pages(VM_PAGES))
         assert sent.packed_pages == 0
@@ -197,7 +197,7 @@ def test_random_pages_are_not_packed_and_soon_hardly_tried() -> None:
 
 def test_what_is_remembered_keeps_within_the_budget_of_all_streams() -> None:
     budget = 8 * MIB
-    encoders = encoders_for(Travel(streams=4, delta_bytes=budget), VM_PAGES)
+    encoders = encoders_for(MigrationOptions(streams=4, delta_bytes=budget), VM_PAGES)
     memories = [one.memory_bytes for one in encoders if isinstance(one, StreamEncoder)]
     assert len(memories) == 4
     assert 0.9 * budget <= sum(memories) <= budget
@@ -219,7 +219,7 @@ def test_whatever_is_written_between_rounds_the_target_can_follow(
     rounds: list[tuple[set[int], str]], compress: Compress, delta_bytes: int
 ) -> None:
     """The encoder beside a target that has just what it was sent, without sockets."""
-    encoder = StreamEncoder(Travel(compress=compress, delta_bytes=delta_bytes), 40)
+    encoder = StreamEncoder(MigrationOptions(compress=compress, delta_bytes=delta_bytes), 40)
     decoder = decoder_for()
     here, there = half_random(40), empty(40)
     generator = np.random.default_rng(1)

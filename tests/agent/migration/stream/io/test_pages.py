@@ -24,7 +24,7 @@ from agent.migration.stream.io.pages import zeros_in
 from agent.migration.stream.io.round import RoundStopped
 from agent.migration.stream.io.sender import RoundSent
 from protocol.errors import BadBatch
-from protocol.migration_options import Compress, Travel
+from protocol.migration_options import Compress, MigrationOptions
 from protocol.names import PAGE_BYTES
 from tests.agent.migration.stream.io.page_ground import (
     PATIENCE_S,
@@ -224,13 +224,15 @@ def test_what_changed_on_the_way_although_nobody_wrote_it_ends_the_round() -> No
 @pytest.mark.parametrize(
     "travel",
     [
-        Travel(compress=Compress.ZSTD),
-        Travel(compress=Compress.AUTO),
-        Travel(delta_bytes=1 << 20),
-        Travel(compress=Compress.ZSTD, delta_bytes=64 << 20, checked=False),
+        MigrationOptions(compress=Compress.ZSTD),
+        MigrationOptions(compress=Compress.AUTO),
+        MigrationOptions(delta_bytes=1 << 20),
+        MigrationOptions(compress=Compress.ZSTD, delta_bytes=64 << 20, checked=False),
     ],
 )
-def test_what_is_packed_on_the_way_arrives_as_it_was(travel: Travel, streams: int) -> None:
+def test_what_is_packed_on_the_way_arrives_as_it_was(
+    travel: MigrationOptions, streams: int
+) -> None:
     rng = np.random.default_rng(9)
     encoders = encoders_for(replace(travel, streams=streams), 3000)
     with path(3000, streams, checked=travel.checked, encoders=encoders) as way:
