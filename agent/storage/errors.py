@@ -1,24 +1,28 @@
-"""What may go wrong with a disk and with the volume on it, and what of it may still have happened.
+"""Disk and volume errors.
+
+A definite error means that the operation had no effect. After an indefinite one it may have been
+carried out. The names of `MediumError`, `VolumeError` and its subclasses are sent as error codes in
+the CSV protocol, so they must not change.
 
 ```text
-DiskError                 indefinite unless a class says otherwise
-├── PathLost              indefinite  the way to the disk broke: a write may have arrived
-├── Conflict              definite    this node's registration is gone: it may not write any more
-├── MediumError           indefinite  the disk could not do it, or only a part of it
-└── OutOfRange            definite    past the end of the disk, or not in whole blocks
-VolumeError               definite    the volume says no, and nothing was changed
-├── VolumeFull                        no free blocks, or no room to remember more
-├── BatchFull                         commit what is pending, then ask again
+DiskError                 indefinite unless a subclass overrides it
+├── PathLost              indefinite  the path to the disk failed; a write may have arrived
+├── Conflict              definite    this node's registration is gone; it may no longer write
+├── MediumError           indefinite  the command failed on the disk, perhaps partway
+└── OutOfRange            definite    past the end of the disk, or not whole blocks
+VolumeError               definite    the volume refused the operation and is unchanged
+├── VolumeFull                        no free blocks, or no room for more metadata
+├── BatchFull                         commit the pending changes, then retry
 ├── BadName, NoSuchFile, FileExists, WrongKind, FolderNotEmpty, BadRange
-├── FileInUse                         somebody else has it open
-├── NoSuchGrant                       it was returned or fenced
-├── StaleEpoch                        a newer epoch of the VM has opened the file
-├── VolumeReadOnly                    its metadata is damaged; the sentence says where
-└── NotMountable                      the disk stays as it is
-    ├── ForeignContent                it holds something else, or nothing
-    ├── DiskTooSmall                  the sentence names the minimum
-    ├── Deposed                       a newer owner has written to it
-    └── Damaged                       no copy of something needed is whole
+├── FileInUse                         another holder has the file open
+├── NoSuchGrant                       the grant was returned or fenced
+├── StaleEpoch                        the VM has reopened the file at a newer epoch
+├── VolumeReadOnly                    the metadata is damaged; the message says where
+└── NotMountable                      the disk is left unchanged
+    ├── ForeignContent                the disk is blank or holds other data
+    ├── DiskTooSmall                  the message gives the minimum size
+    ├── Deposed                       a newer owner has written to the disk
+    └── Damaged                       required metadata has no intact copy
 ```
 """
 
@@ -28,57 +32,57 @@ from protocol.errors import ClusterError
 
 
 class DiskError(ClusterError):
-    """A command to a disk failed."""
+    """A disk command failed."""
 
 
 class PathLost(DiskError):
-    """Nobody knows whether the command was carried out: repeat it over another path."""
+    """The path failed and the command's outcome is unknown. Retry it on another path."""
 
 
 class Conflict(DiskError):
-    """The disk is lost for this life of the node: it never registers again without a new grant."""
+    """This incarnation has lost the disk. It never registers again without a new grant."""
 
     definite: ClassVar[bool] = True
 
 
 class MediumError(DiskError):
-    """The disk itself cannot read or write there."""
+    """The disk cannot read or write the requested blocks."""
 
 
 class OutOfRange(DiskError):
-    """Nothing was read or written."""
+    """The range is past the end of the disk or is not whole blocks. No I/O took place."""
 
     definite = True
 
 
 class VolumeError(ClusterError):
-    """The volume refused; nothing was changed, in memory or on the disk."""
+    """The volume refused the operation. Nothing changed in memory or on disk."""
 
     definite = True
 
 
 class VolumeFull(VolumeError):
-    """The sentence tells what is full: the blocks for data, or the place for metadata."""
+    """The volume has run out of data blocks or of metadata space; the message says which."""
 
 
 class BatchFull(VolumeError):
-    """One record of the journal holds only so much: commit, then ask again."""
+    """The pending journal record is full. Commit, then retry."""
 
 
 class BadName(VolumeError):
-    """The path or one of its names cannot be on a volume."""
+    """The path or one of its components is not valid on a volume."""
 
 
 class NoSuchFile(VolumeError):
-    """Nothing has this path."""
+    """The path does not exist."""
 
 
 class FileExists(VolumeError):
-    """Something has this path already."""
+    """The path already exists."""
 
 
 class WrongKind(VolumeError):
-    """A folder where a file is wanted, or a file where a folder is wanted."""
+    """A file was expected and a folder found, or the reverse."""
 
 
 class FolderNotEmpty(VolumeError):
@@ -86,23 +90,23 @@ class FolderNotEmpty(VolumeError):
 
 
 class BadRange(VolumeError):
-    """Not inside the file, or not in whole blocks."""
+    """The range lies outside the file or is not block-aligned."""
 
 
 class FileInUse(VolumeError):
-    """Somebody else has the file open; the sentence names who."""
+    """Another holder has the file open; the message names it."""
 
 
 class NoSuchGrant(VolumeError):
-    """The grant was returned or its holder was fenced: open the file anew."""
+    """The grant was returned or its holder was fenced. Reopen the file."""
 
 
 class StaleEpoch(VolumeError):
-    """The VM runs elsewhere under a newer epoch: who asks must stop."""
+    """The VM runs elsewhere at a newer epoch, so the caller must stop."""
 
 
 class VolumeReadOnly(VolumeError):
-    """The volume was found damaged, and only reading is allowed."""
+    """The volume is damaged and allows only reads."""
 
 
 class NotMountable(VolumeError):
@@ -110,23 +114,23 @@ class NotMountable(VolumeError):
 
 
 class ForeignContent(NotMountable):
-    """The disk does not hold a volume of ours, and what it holds is not overwritten unasked."""
+    """The disk holds no hvlab volume. Existing data is overwritten only by a forced format."""
 
 
 class DiskTooSmall(NotMountable):
-    """The disk is smaller than the file system needs."""
+    """The disk is too small for the file system."""
 
 
 class Deposed(NotMountable):
-    """The disk has seen a newer owner than this one."""
+    """A newer owner has written to the disk."""
 
 
 class Damaged(NotMountable):
-    """Metadata is broken beyond what the second copies can mend."""
+    """Metadata is damaged and the redundant copies cannot repair it."""
 
 
 def told(code: str, message: str) -> VolumeError | MediumError:
-    """What the owner of a volume named by its class; a name of nothing here is a `VolumeError`."""
+    """Rebuild an error sent by a volume's owner. An unknown class name gives a `VolumeError`."""
     kind = globals().get(code)
     if isinstance(kind, type) and issubclass(kind, VolumeError | MediumError):
         return kind(message)

@@ -1,8 +1,7 @@
-"""What a node wants done with its disks, and what can happen to them. The disks have an event loop
-of their own; these words go between it and the agent's.
+"""Events and actions exchanged between the storage state machine and the disk loop.
 
-They are not the messages of the control link: whose order it was (term, incarnation) has been
-settled when a disk is touched, and when it has answered another leader may be there to be told.
+These are not control-link messages and carry no term. An order's term and incarnation are checked
+before a disk is touched, and its result may be reported to a different leader.
 """
 
 from dataclasses import dataclass
@@ -23,7 +22,7 @@ from protocol.names import ClusterId, Epoch, Incarnation, Member, NetworkName, V
 
 @dataclass(frozen=True, slots=True)
 class SeenDisk:
-    """One disk as the paths show it; the rest of its `DiskStatus` the agent knows itself."""
+    """A disk as seen over the iSCSI paths. The state machine adds the rest of `DiskStatus`."""
 
     disk: DiskId
     size_bytes: int
@@ -41,7 +40,7 @@ class SeenDisk:
 
 @dataclass(frozen=True, slots=True)
 class DisksSeen:
-    """All disks that the node sees now, and the folder of the volumes."""
+    """All disks that the node currently sees, and the state of the volumes' root folder."""
 
     disks: tuple[SeenDisk, ...]
     root: str = ""
@@ -51,7 +50,7 @@ class DisksSeen:
 
 @dataclass(frozen=True, slots=True)
 class DiskConflicted:
-    """The target refused `key`: it was preempted, or the reservation is another's."""
+    """The target rejected `key`: it was preempted, or another node holds the reservation."""
 
     disk: DiskId
     key: RegistrationKey
@@ -60,7 +59,7 @@ class DiskConflicted:
 
 @dataclass(frozen=True, slots=True)
 class KeyGivenUp:
-    """This node uses `key` no more, of its own accord: a volume on the disk is redirected."""
+    """The node gave up `key` voluntarily, because I/O to the disk's volume is being redirected."""
 
     disk: DiskId
     key: RegistrationKey
@@ -68,7 +67,7 @@ class KeyGivenUp:
 
 @dataclass(frozen=True, slots=True)
 class LivesRemoved:
-    """Answers RemoveLives; with a `reason` some key may be left."""
+    """Result of `FenceIncarnations`. If `reason` is set, some keys may remain."""
 
     disk: DiskId
     lives: tuple[FencedLife, ...]
@@ -77,7 +76,7 @@ class LivesRemoved:
 
 @dataclass(frozen=True, slots=True)
 class DiskTaken:
-    """Answers TakeDisk; with a `reason` it could not be taken and nothing is served."""
+    """Result of `AcquireDisk`. If `reason` is set, it failed and nothing is served."""
 
     disk: DiskId
     epoch: Epoch
@@ -86,8 +85,9 @@ class DiskTaken:
 
 @dataclass(frozen=True, slots=True)
 class DiskGiven:
-    """Answers GiveDisk, or says that what was owned could not be kept. Nothing is served any more;
-    `is_clean`: and nothing is under way.
+    """Result of `RelinquishDisk`, or notice that ownership could not be kept.
+
+    Nothing is served any longer. `is_clean` means that no I/O is in flight either.
     """
 
     disk: DiskId
@@ -98,7 +98,7 @@ class DiskGiven:
 
 @dataclass(frozen=True, slots=True)
 class VolumeMade:
-    """Answers FormatVolume."""
+    """Result of `FormatVolume`."""
 
     disk: DiskId
     epoch: Epoch
@@ -108,7 +108,7 @@ class VolumeMade:
 
 @dataclass(frozen=True, slots=True)
 class VolumeLookedOver:
-    """Answers LookOver."""
+    """Result of `RunVolumeCheck`."""
 
     disk: DiskId
     epoch: Epoch
@@ -120,7 +120,7 @@ class VolumeLookedOver:
 
 @dataclass(frozen=True, slots=True)
 class FolderRemoved:
-    """Answers RemoveFolder; with a `reason` something of it is left."""
+    """Result of `RemoveFolder`. If `reason` is set, part of the folder remains."""
 
     disk: DiskId
     epoch: Epoch
@@ -131,7 +131,7 @@ class FolderRemoved:
 
 @dataclass(frozen=True, slots=True)
 class VolumeTurned:
-    """The node uses the volume otherwise than before."""
+    """The status of a volume on this node has changed."""
 
     status: VolumeStatus
 
@@ -154,7 +154,7 @@ DiskEvent = (
 
 @dataclass(frozen=True, slots=True)
 class UseDisk:
-    """Register `key` on every path, also on those that come later."""
+    """Register `key` on every path, including paths that come up later."""
 
     disk: DiskId
     key: RegistrationKey
@@ -162,14 +162,14 @@ class UseDisk:
 
 @dataclass(frozen=True, slots=True)
 class LetGo:
-    """The cluster does not use it any more: no I/O, and nothing is registered on new paths."""
+    """Stop all I/O to the disk, and register no key on new paths."""
 
     disk: DiskId
 
 
 @dataclass(frozen=True, slots=True)
 class AdmitDisk:
-    """I/O may go through the first `registrations` that were made."""
+    """Allow I/O on the paths that hold one of the first `registrations` registrations."""
 
     disk: DiskId
     registrations: int
@@ -177,7 +177,7 @@ class AdmitDisk:
 
 @dataclass(frozen=True, slots=True)
 class RemoveLives:
-    """PREEMPT AND ABORT all their keys. Ends in LivesRemoved."""
+    """PREEMPT AND ABORT all keys of these incarnations. Results in `IncarnationsFenced`."""
 
     cluster: ClusterId
     disk: DiskId
@@ -186,9 +186,9 @@ class RemoveLives:
 
 @dataclass(frozen=True, slots=True)
 class TakeDisk:
-    """Own it: the reservation, and the volume if there is one. Ends in DiskTaken.
+    """Take ownership: reserve the disk and mount its volume, if any. Results in `DiskAcquired`.
 
-    `is_private`: no other node uses the volume.
+    `is_private` means that no other node uses the volume.
     """
 
     cluster: ClusterId
@@ -200,7 +200,7 @@ class TakeDisk:
 
 @dataclass(frozen=True, slots=True)
 class GiveDisk:
-    """Own it no more. Ends in DiskGiven."""
+    """Give up ownership. Results in `DiskRelinquished`."""
 
     disk: DiskId
     epoch: Epoch
@@ -209,7 +209,7 @@ class GiveDisk:
 
 @dataclass(frozen=True, slots=True)
 class FormatVolume:
-    """Ends in VolumeMade."""
+    """Create an empty volume on the disk. Results in `FormatFinished`."""
 
     disk: DiskId
     epoch: Epoch
@@ -219,7 +219,7 @@ class FormatVolume:
 
 @dataclass(frozen=True, slots=True)
 class LookOver:
-    """Check the volume. Ends in VolumeLookedOver."""
+    """Check the volume's metadata. Results in `VolumeCheckFinished`."""
 
     disk: DiskId
     epoch: Epoch
@@ -228,8 +228,9 @@ class LookOver:
 
 @dataclass(frozen=True, slots=True)
 class RemoveFolder:
-    """Delete the folder of a VM that is gone for good, unless one of that name has been there
-    since `vm_epoch`. Ends in FolderRemoved.
+    """Remove a deleted VM's folder. Results in `FolderRemoved`.
+
+    The folder stays if a VM of the same name has used it at an epoch after `vm_epoch`.
     """
 
     disk: DiskId
@@ -240,7 +241,7 @@ class RemoveFolder:
 
 @dataclass(frozen=True, slots=True)
 class ReachVolume:
-    """Use the volume there. Each change of how is a VolumeTurned."""
+    """Use the volume through this owner and mode. Reports changes as `VolumeStatusChanged`."""
 
     cluster: ClusterId
     disk: DiskId
@@ -254,14 +255,14 @@ class ReachVolume:
 
 @dataclass(frozen=True, slots=True)
 class LeaveVolume:
-    """It is no shared volume any more."""
+    """Stop using the disk as a shared volume."""
 
     disk: DiskId
 
 
 @dataclass(frozen=True, slots=True)
 class SetMembers:
-    """The lives that this node's view holds."""
+    """Set the incarnations that are members of this node's view."""
 
     members: frozenset[Incarnation]
 

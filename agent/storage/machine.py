@@ -1,9 +1,8 @@
-"""The node's part in shared storage: what the coordinator orders about disks and volumes, under
-which keys and epochs it is obeyed, and what is reported.
+"""The node's storage state machine: coordinator orders in, disk actions and reports out.
 
-Whose orders count was looked at before (`agent.membership.authority`). Here it is kept what this
-life has promised: never to own a disk again under an epoch that it gave up, never to use a key
-again that it gave up, and never to register again with a disk that it lost.
+`agent.membership.authority` has already checked who sent each order. This module enforces three
+rules for the lifetime of an incarnation: never own a disk again at an epoch that was given up,
+never reuse a key that was given up, and never register again with a lost disk.
 """
 
 import enum
@@ -72,41 +71,41 @@ Outcome = list[Action | Said]
 
 
 class Owning(enum.Enum):
-    NOT = "another node's, or nobody's"
-    TAKING = "being taken"
-    OWNED = "this node's"
-    GIVING = "being given up"
+    NOT = "not owned by this node"
+    TAKING = "being acquired"
+    OWNED = "owned by this node"
+    GIVING = "being released"
 
 
 @dataclass(slots=True)
 class DiskHere:
-    """One disk, as this life has to do with it."""
+    """This incarnation's state for one disk."""
 
     disk: DiskId
     is_used: bool = False
     generation: int = GENERATION_FIRST
     key: RegistrationKey = NO_KEY
-    """That the edge was told to register; none while this life uses none."""
+    """The key that the I/O layer was told to register, or `NO_KEY`."""
 
     unclean_at: Epoch | None = None
-    """It gave the disk up uncleanly under this epoch, and says so until a higher one is heard."""
+    """The epoch of an unclean release. It is reported until a higher epoch is seen."""
 
     unclean_generation: int = 0
-    """Of the key that has to be gone before anybody owns the disk under a higher epoch."""
+    """Generation of the key that must be removed before the disk is owned at a higher epoch."""
 
     granted: int = 0
     lost: str = ""
-    """Why it is lost for this life."""
+    """Why this incarnation lost the disk; empty if it has not."""
 
     owning: Owning = Owning.NOT
     epoch: Epoch = Epoch(0)
-    """Under which it is owned, taken or given up now."""
+    """The epoch at which the disk is owned, or is being acquired or released."""
 
     over: Epoch = Epoch(0)
-    """Never owned again under this epoch or an older one."""
+    """The disk is never owned again at this epoch or an older one."""
 
     failure: str = ""
-    """Why it could not be taken under that epoch; empty if it was given up."""
+    """Why acquiring the disk failed at `ended_epoch`; empty if it was released."""
 
     volume: VolumeName = NO_VOLUME
     seen: SeenDisk | None = None
@@ -132,7 +131,7 @@ def status_of(here: DiskHere, seen: SeenDisk) -> DiskStatus:
 
 
 class Storage:
-    """All disks and volumes of one life of a node."""
+    """All disks and volumes of one incarnation."""
 
     def __init__(self, me: Incarnation) -> None:
         self.me = me
@@ -141,7 +140,7 @@ class Storage:
         self._placed: dict[DiskId, Epoch] = {}
         self._members: frozenset[Incarnation] = frozenset()
         self._folder: DisksSeen | None = None
-        """None on a node that has no way to any disk."""
+        """The latest disk scan; None on a node without access to shared storage."""
         self._cluster = ClusterId("")
 
     # ---- orders
@@ -149,7 +148,7 @@ class Storage:
     def told(self, order: StorageOrder) -> Outcome:
         self._cluster = order.cluster
         if isinstance(order, OwnDisk | FormatDisk) and self.me not in self._members:
-            return []  # said again; until then this life knows of no member, and all are strangers
+            return []  # without a view no key counts as a member's; the order is resent
         match order:
             case UseDisks():
                 return self._use(order)
@@ -191,18 +190,18 @@ class Storage:
             out += self._heard_epoch(here, epoch) or self._register(here)
         for disk, here in sorted(self.disks.items()):
             if here.is_used and disk not in named:
-                if here.key != NO_KEY:  # a key that was let go is never used again
+                if here.key != NO_KEY:  # a key that was given up is never reused
                     here.generation += 1
                 here.is_used, here.key, here.granted = False, NO_KEY, 0
                 out.append(LetGo(disk))
         return out
 
     def _register(self, here: DiskHere) -> Outcome:
-        """Only what is used and was not lost."""
+        """Register the current key generation, if the disk is in use and not lost."""
         if not here.is_used or here.lost:
             return []
         if here.generation > GENERATION_LAST:
-            return []  # redirected until the node begins anew
+            return []  # out of key generations: I/O stays redirected until the next incarnation
         key = registration_key(self._cluster, self.me, here.generation)
         if key == here.key:
             return []
@@ -210,7 +209,7 @@ class Storage:
         return [UseDisk(here.disk, key)]
 
     def _granted(self, here: DiskHere, registrations: int) -> Outcome:
-        """An older grant comes late and says less; none covers what is lost or let go."""
+        """Apply a grant. Ignore one that is stale, or for a lost or unused disk."""
         if here.lost or not here.is_used or registrations <= here.granted:
             return []
         here.granted = registrations
@@ -228,26 +227,29 @@ class Storage:
         if epoch == here.epoch and here.owning is not Owning.NOT:
             return [*again, *self._own_again(here, take)]
         if not here.granted or here.key == NO_KEY:
-            return [*again, reports.owned(disk, epoch, "The disk was not granted to this life.")]
+            return [
+                *again,
+                reports.owned(disk, epoch, "The disk was not granted to this incarnation."),
+            ]
         here.owning, here.epoch, here.volume = Owning.TAKING, epoch, take.volume
         return [*again, take]
 
     def _own_again(self, here: DiskHere, take: TakeDisk) -> Outcome:
         if here.owning is Owning.GIVING:
-            return []  # its end is told when it has come
+            return []  # the release is reported when it completes
         if here.volume != take.volume:
             here.owning, here.volume = Owning.TAKING, take.volume
             return [take]
         return [reports.owned(take.disk, take.epoch)] if here.owning is Owning.OWNED else []
 
     def _format(self, here: DiskHere, order: FormatDisk) -> Outcome:
-        """It may be the first order under its epoch: then the disk is taken without a volume."""
+        """Format the disk. If this is the epoch's first order, acquire it without a volume."""
         disk, epoch = order.disk, order.epoch
         taken: Outcome = []
         if here.owning is Owning.NOT or here.epoch != epoch:
             taken = self._own(here, TakeDisk(order.cluster, disk, epoch, NO_VOLUME))
         if here.owning not in (Owning.TAKING, Owning.OWNED) or here.epoch != epoch:
-            why = here.lost or f"This node cannot own the disk under epoch {epoch}."
+            why = here.lost or f"This node cannot own the disk at epoch {epoch}."
             return [reports.formatted(disk, epoch, order.label, why)]
         return [*taken, FormatVolume(disk, epoch, order.label, order.force)]
 
@@ -264,7 +266,7 @@ class Storage:
     def _not_owned(self, disk: DiskId, epoch: Epoch) -> str:
         here = self.disks.get(disk)
         if here is None or here.owning is not Owning.OWNED or here.epoch != epoch:
-            return f"This node does not own the disk under epoch {epoch}."
+            return f"This node does not own the disk at epoch {epoch}."
         return ""
 
     def _volume_at(self, order: VolumeAt) -> Outcome:
@@ -285,7 +287,7 @@ class Storage:
         return [*again, reach]
 
     def _heard_epoch(self, here: DiskHere, epoch: Epoch) -> Outcome:
-        """A higher epoch says that the key under which the disk was given up uncleanly is gone."""
+        """End an unclean release and register again: a higher epoch proves the old key gone."""
         if here.unclean_at is None or epoch <= here.unclean_at:
             return []
         here.unclean_at = None
@@ -295,7 +297,7 @@ class Storage:
         self._members = frozenset(member.incarnation for member in view.members)
         return [] if self._folder is None else [SetMembers(self._members)]
 
-    # ---- what happened
+    # ---- events
 
     def happened(self, event: DiskEvent) -> Outcome:
         match event:
@@ -335,14 +337,14 @@ class Storage:
     def _conflicted(self, event: DiskConflicted) -> Outcome:
         here = self._of(event.disk)
         if here.lost or event.key != here.key:
-            return []  # a key that this life gave up itself was to be preempted
-        here.lost, here.granted = event.reason or "Its key was taken away.", 0
+            return []  # preemption of a key that this node gave up is expected
+        here.lost, here.granted = event.reason or "The node's registration key was preempted.", 0
         here.key = NO_KEY
         out: Outcome = [LetGo(here.disk), reports.lost(here.disk, event.key, here.lost)]
         if here.owning is not Owning.NOT:
             here.over, here.owning, here.failure = here.epoch, Owning.NOT, here.lost
             out.append(GiveDisk(here.disk, here.epoch, clear=False))
-        note = Log("error", f"Disk {here.disk} is lost for this life: {here.lost}")
+        note = Log("error", f"Disk {here.disk} is lost until this node restarts: {here.lost}")
         return [note, *out, *self._report()]
 
     def _given_up(self, disk: DiskId, key: RegistrationKey) -> Outcome:
@@ -369,8 +371,8 @@ class Storage:
         here.owning, here.over, here.failure = Owning.NOT, event.epoch, ""
         said = self._released(here, event.epoch, event.is_clean, event.reason)
         if not event.is_clean:
-            # With the next UseDisks it registers another key, since it may be the only one that
-            # can remove this one. It is granted nothing until that is gone.
+            # The next UseDisks registers a new key, because this node may be the only one that can
+            # remove the old key. It gets no grant until the old key is gone.
             here.unclean_at, here.unclean_generation = event.epoch, here.generation
             here.generation, here.key, here.granted = here.generation + 1, NO_KEY, 0
             return [LetGo(here.disk), said, *self._report()]
@@ -385,11 +387,11 @@ class Storage:
     # ---- reports
 
     def welcomed(self) -> Outcome:
-        """A new leader hears of everything, if there is anything to be heard."""
+        """Report the full storage state to a new leader, if this node has shared storage."""
         return [] if self._folder is None else self._report()
 
     def _report(self) -> Outcome:
-        """The whole picture: what is not in it is not seen."""
+        """Build a complete report. A disk that is absent from it is not visible to this node."""
         statuses = tuple(
             status_of(here, here.seen)
             for _, here in sorted(self.disks.items())

@@ -1,5 +1,6 @@
-"""What an agent reports of disks, volumes and saved VMs, before it is known to whom: the core adds
-cluster, term and incarnation.
+"""Builders for reports on disks, volumes and saved VMs.
+
+The agent core adds the cluster, term and incarnation when it sends a report.
 """
 
 from collections.abc import Callable
@@ -17,7 +18,7 @@ Report = StorageReport | MoveReport | SaveReport | TransferReport
 
 @dataclass(frozen=True, slots=True)
 class Said:
-    """A report that lacks its first three fields."""
+    """A report without its first three fields: cluster, term and incarnation."""
 
     kind: Callable[..., Report]
     fields: tuple[Any, ...]

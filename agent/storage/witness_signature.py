@@ -9,5 +9,5 @@ SLOT_BYTES = 32 * 1024
 
 
 def is_witness(head: bytes) -> bool:
-    """Whether a disk that begins so is a witness, or was one."""
+    """Return whether a disk that starts with `head` is or was a witness."""
     return any(head[at : at + len(MAGIC)] == MAGIC for at in (0, SLOT_BYTES))

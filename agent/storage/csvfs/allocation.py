@@ -1,5 +1,8 @@
-"""The free blocks of a volume. They are not kept on the disk: what no file and no quarantine has
-is free, so nothing can be free and used at once after a crash."""
+"""Free space management.
+
+Free space is not stored on disk. It is derived as everything outside files and quarantine, so a
+crash cannot leave a block both free and in use.
+"""
 
 import bisect
 from collections.abc import Iterable
@@ -9,10 +12,10 @@ from agent.storage.errors import Damaged, VolumeFull
 
 
 class FreeSpace:
-    """Free runs in the order of the disk, never touching each other."""
+    """Free runs of blocks, sorted by position and never adjacent."""
 
     def __init__(self, whole: Extent, used: Iterable[Extent] = ()) -> None:
-        """Free is `whole` without `used`; where extents of `used` overlap, the checker tells."""
+        """Start with `whole` minus `used`. Overlaps in `used` are left to `consistency`."""
         self._starts: list[int] = []
         self._ends: list[int] = []
         at = whole.start
@@ -32,15 +35,18 @@ class FreeSpace:
         return tuple(Extent(start, end - start) for start, end in pairs)
 
     def choose(self, blocks: int, after: int | None = None) -> tuple[Extent, ...]:
-        """Blocks to take: next to `after` if they are free, else the first run that has room for
-        all, else the largest runs. Takes none of them yet."""
+        """Select blocks without allocating them.
+
+        Prefer the run that starts at `after`, then the first run that is large enough, then the
+        largest runs.
+        """
         if blocks == 0:
             return ()
         if blocks > self.blocks:
             free, wanted = self.blocks * BLOCK_BYTES, blocks * BLOCK_BYTES
             raise VolumeFull(
-                f"{wanted} bytes are wanted and {free} are free on the volume: delete files,"
-                " or wait until deleted ones are closed everywhere"
+                f"the volume has {free} bytes free but {wanted} are needed: delete files, or wait "
+                "until deleted files are closed on all nodes"
             )
         runs = list(zip(self._starts, self._ends, strict=True))
         if after is not None:
@@ -77,8 +83,8 @@ class FreeSpace:
             at = bisect.bisect_right(self._starts, start)
             before = at > 0 and self._ends[at - 1] >= start
             behind = at < len(self._starts) and self._starts[at] <= end
-            assert not (at > 0 and self._ends[at - 1] > start), "given back twice"
-            assert not (at < len(self._starts) and self._starts[at] < end), "given back twice"
+            assert not (at > 0 and self._ends[at - 1] > start), "double free"
+            assert not (at < len(self._starts) and self._starts[at] < end), "double free"
             low, high = at - before, at + behind
             start = self._starts[low] if before else start
             end = self._ends[high - 1] if behind else end

@@ -1,4 +1,4 @@
-"""All metadata as the bytes of a checkpoint, and back."""
+"""Serialisation of all metadata to and from a checkpoint."""
 
 from typing import Any
 
@@ -31,8 +31,10 @@ def encode(metadata: Metadata) -> bytes:
 
 
 def decode(payload: bytes) -> Metadata:
-    """Takes what is there even if it contradicts itself, so that the checker can tell how;
-    raises `Damaged` for what is no metadata at all."""
+    """Decode a checkpoint. Raises `Damaged` if it is malformed.
+
+    Inconsistent metadata is accepted, so that `consistency` can report the details.
+    """
     try:
         next_file, next_grant, nodes, grants, quarantine = msgpack.unpackb(payload)
         metadata = Metadata()
@@ -47,7 +49,7 @@ def decode(payload: bytes) -> Metadata:
             metadata.quarantine.append(entry)
             metadata.cost_bytes += entry.cost_bytes + 9 * len(entry.waiting)
     except (ValueError, TypeError, msgpack.UnpackException) as exc:
-        raise Damaged("a checkpoint is whole but makes no sense") from exc
+        raise Damaged("a checkpoint has a valid checksum but cannot be decoded") from exc
     metadata.next_file = max(metadata.next_file, counted(next_file))
     metadata.next_grant = max(metadata.next_grant, counted(next_grant))
     return metadata
@@ -65,7 +67,7 @@ def _take(metadata: Metadata, values: Any) -> None:
         {written_as(vm, str): counted(epoch) for vm, epoch in epochs.items()},
     )
     if node.id in metadata.nodes:
-        raise Damaged(f"file {node.id} is in the checkpoint twice")
+        raise Damaged(f"file {node.id} appears twice in the checkpoint")
     metadata.nodes[node.id] = node
     metadata.children.setdefault(node.parent, {}).setdefault(folded(node.name), node.id)
     if node.is_folder:

@@ -1,4 +1,4 @@
-"""Does the metadata of a volume hold together? A mount asks this before it lets anybody write."""
+"""Consistency checks of a volume's metadata. A mount runs them before it allows writes."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -8,11 +8,12 @@ from agent.storage.csvfs.extents import Extent, blocks_for, total_blocks
 from agent.storage.csvfs.layout import Superblock
 from agent.storage.csvfs.paths import check_name, folded
 from agent.storage.errors import BadName
+from protocol.units import plural
 
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """`harmful` means that serving writes on top of it could lose data."""
+    """One inconsistency. `harmful` means that further writes could lose data."""
 
     kind: str
     sentence: str
@@ -20,7 +21,7 @@ class Finding:
 
 
 def inspect(metadata: Metadata, superblock: Superblock) -> tuple[Finding, ...]:
-    """Everything that contradicts itself in the metadata."""
+    """Return all inconsistencies in the metadata."""
     return (
         *_tree(metadata),
         *_blocks(metadata, superblock.data),
@@ -29,16 +30,16 @@ def inspect(metadata: Metadata, superblock: Superblock) -> tuple[Finding, ...]:
 
 
 def balance(metadata: Metadata, superblock: Superblock, free: int) -> tuple[Finding, ...]:
-    """`free` blocks are counted as free or about to be: with those in use they are all."""
+    """Check that used blocks plus `free` (free or about to be freed) add up to the data area."""
     used = total_blocks(metadata.used())
     if used + free == superblock.data.blocks:
         return ()
     lost = superblock.data.blocks - used - free
-    return (Finding("leaked", f"{lost} blocks are neither in use nor free"),)
+    return (Finding("leaked", f"{plural(lost, 'block')} neither in use nor free"),)
 
 
 def path_of(metadata: Metadata, node: Node) -> str | None:
-    """Its path, or None if it hangs on nothing."""
+    """Return the node's path, or None if it is not connected to the root."""
     names: list[str] = []
     for _ in range(len(metadata.nodes) + 1):
         if node.id == ROOT:
@@ -57,21 +58,22 @@ def _tree(metadata: Metadata) -> Iterator[Finding]:
             continue
         path = path_of(metadata, node)
         if path is None:
-            yield Finding("orphan", f"file {node.id} ({node.name!r}) is in no folder")
+            yield Finding("orphan", f"file {node.id} ({node.name!r}) is not in any folder")
             continue
         try:
             check_name(node.name)
         except BadName as exc:
             yield Finding("bad-name", f"file {node.id}: {exc.message}")
         if metadata.children[node.parent].get(folded(node.name)) != node.id:
-            yield Finding("twice", f"{path} is the name of two files")
+            yield Finding("twice", f"two files have the path {path}")
         if total_blocks(node.extents) != blocks_for(node.size_bytes):
             yield Finding(
                 "wrong-size",
-                f"{path} has {node.size_bytes} bytes in {total_blocks(node.extents)} blocks",
+                f"{path} has {node.size_bytes} bytes in "
+                f"{plural(total_blocks(node.extents), 'block')}",
             )
         if node.is_folder and node.extents:
-            yield Finding("folder-with-blocks", f"the folder {path} has blocks of its own")
+            yield Finding("folder-with-blocks", f"folder {path} has data blocks")
 
 
 def _blocks(metadata: Metadata, data: Extent) -> Iterator[Finding]:
@@ -89,10 +91,11 @@ def _blocks(metadata: Metadata, data: Extent) -> Iterator[Finding]:
     for start, end, whose in sorted(owned):
         if start < data.start or end > data.end or start >= end:
             yield Finding(
-                "out-of-range", f"{whose} has blocks {start} to {end}, which are not for files"
+                "out-of-range",
+                f"{whose} has blocks {start} to {end}, which are outside the data area",
             )
         if start < until:
-            yield Finding("double", f"block {start} belongs to {who} and to {whose}")
+            yield Finding("double", f"block {start} belongs to both {who} and {whose}")
         if end > until:
             until, who = end, whose
 
@@ -102,11 +105,11 @@ def _grants(metadata: Metadata) -> Iterator[Finding]:
         if not entry.waiting & metadata.grants.keys():
             yield Finding(
                 "leaked",
-                f"{total_blocks(entry.extents)} blocks are in quarantine for grants nobody has:"
-                " the next mount frees them",
+                f"{plural(total_blocks(entry.extents), 'block')} quarantined for grants that no "
+                "longer exist: the next mount releases this quarantine",
                 harmful=False,
             )
     for grant in metadata.grants.values():
         node = metadata.nodes.get(grant.file)
         if node is not None and node.is_folder:
-            yield Finding("bad-grant", f"grant {grant.id} is to a folder")
+            yield Finding("bad-grant", f"grant {grant.id} refers to a folder")

@@ -1,7 +1,7 @@
-"""The metadata of a volume in memory: folders, files, grants, and what is in quarantine.
+"""A volume's in-memory metadata: folders, files, grants and quarantined blocks.
 
-`apply` is the one door by which it changes, for the owner that serves and for a recovery that
-replays alike: what a replay gives is what the owner had.
+Every change goes through `Metadata.apply`, both on the serving owner and during journal replay, so
+a replay reproduces the owner's state.
 """
 
 from collections.abc import Iterator
@@ -16,7 +16,7 @@ from agent.storage.errors import Damaged
 ROOT = 1
 
 EXTENT_COST, EPOCH_COST, NODE_COST, GRANT_COST, QUARANTINE_COST = 24, 24, 64, 72, 24
-"""Never less than what each takes in a checkpoint, in bytes."""
+"""Upper bounds on the size of each item in a checkpoint, in bytes."""
 
 
 @dataclass(slots=True)
@@ -30,7 +30,7 @@ class Node:
     size_bytes: int = 0
     extents: tuple[Extent, ...] = ()
     epochs: dict[str, int] = field(default_factory=dict)
-    """The highest epoch under which each VM has opened it; never forgotten."""
+    """The highest epoch at which each VM has opened the file. Entries are never removed."""
 
     @property
     def cost_bytes(self) -> int:
@@ -40,7 +40,7 @@ class Node:
 
 @dataclass(frozen=True, slots=True)
 class Grant:
-    """`holder` has the extents of `file` and may use them until it returns them or is fenced."""
+    """Permission for `holder` to use the extents of `file` until it closes it or is fenced."""
 
     id: int
     file: int
@@ -56,7 +56,7 @@ class Grant:
 
 @dataclass(slots=True)
 class Quarantine:
-    """Blocks of no file any more, which holders of these grants may still write to."""
+    """Blocks removed from a file that the holders of the `waiting` grants may still write to."""
 
     extents: tuple[Extent, ...]
     waiting: set[int]
@@ -68,14 +68,14 @@ class Quarantine:
 
 @dataclass(frozen=True, slots=True)
 class Moves:
-    """What a change did to the free space."""
+    """The effect of a change on free space."""
 
     taken: tuple[Extent, ...] = ()
     freed: tuple[Extent, ...] = ()
 
 
 class Metadata:
-    """Everything that a checkpoint holds."""
+    """Everything that a checkpoint stores."""
 
     def __init__(self) -> None:
         self.nodes: dict[int, Node] = {ROOT: Node(ROOT, 0, "", True)}
@@ -88,14 +88,14 @@ class Metadata:
         self.cost_bytes = NODE_COST * 2
 
     def used(self) -> Iterator[Extent]:
-        """All blocks that are not free."""
+        """Yield all extents that are not free."""
         for node in self.nodes.values():
             yield from node.extents
         for entry in self.quarantine:
             yield from entry.extents
 
     def apply(self, change: Change) -> Moves:
-        """Raises `Damaged`, having changed nothing, if the change does not fit what is here."""
+        """Apply a change. Raises `Damaged` if it is inconsistent with the current metadata."""
         match change:
             case journal_records.FolderMade(file, parent, name):
                 self._add(Node(file, parent, name, True))
@@ -119,7 +119,7 @@ class Metadata:
                 self._grant(change)
             case journal_records.Returned(grant):
                 if grant not in self.grants:
-                    raise Damaged(f"the journal returns grant {grant}, which nobody has")
+                    raise Damaged(f"the journal returns unknown grant {grant}")
                 return self._return([grant])
             case journal_records.Fenced(holder):
                 held = [grant.id for grant in self.grants.values() if grant.holder == holder]
@@ -128,31 +128,31 @@ class Metadata:
                 return self._mend()
         return Moves()
 
-    # ---- the tree
+    # ---- directory tree
 
     def _node(self, file: int) -> Node:
         if file not in self.nodes or file == ROOT:
-            raise Damaged(f"the journal changes file {file}, which is not there")
+            raise Damaged(f"the journal changes unknown file {file}")
         return self.nodes[file]
 
     def _file(self, file: int) -> Node:
         node = self._node(file)
         if node.is_folder:
-            raise Damaged(f"the journal changes folder {file} as if it were a file")
+            raise Damaged(f"the journal treats folder {file} as a file")
         return node
 
     def _names(self, parent: int, name: str) -> dict[str, int]:
-        """The names in a folder that has room for one more."""
+        """Return the entries of folder `parent`, after checking that `name` is unused."""
         if parent not in self.children:
-            raise Damaged(f"the journal puts {name!r} into folder {parent}, which is not there")
+            raise Damaged(f"the journal puts {name!r} into unknown folder {parent}")
         if folded(name) in self.children[parent]:
-            raise Damaged(f"the journal makes {name!r} twice")
+            raise Damaged(f"the journal creates {name!r} twice")
         return self.children[parent]
 
     def _add(self, node: Node) -> None:
         names = self._names(node.parent, node.name)
         if node.id in self.nodes:
-            raise Damaged(f"the journal makes file {node.id} twice")
+            raise Damaged(f"the journal creates file {node.id} twice")
         self.nodes[node.id] = node
         names[folded(node.name)] = node.id
         if node.is_folder:
@@ -210,7 +210,7 @@ class Metadata:
     def _grant(self, change: journal_records.Granted) -> None:
         node = self._file(change.file)
         if change.grant in self.grants:
-            raise Damaged(f"the journal gives grant {change.grant} twice")
+            raise Damaged(f"the journal issues grant {change.grant} twice")
         self.cost_bytes -= node.cost_bytes
         if change.vm:
             node.epochs[change.vm] = max(change.epoch, node.epochs.get(change.vm, 0))

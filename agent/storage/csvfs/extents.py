@@ -1,8 +1,8 @@
-"""Where on the disk the blocks of a file lie, and which of them were ever written.
+"""Extents: where a file's blocks lie on disk, and which of them have been written.
 
-A file's extents stand in the order of the file and cover it without a gap. An extent that is not
-`written` reads as zeros, whatever lies on the disk: that is why a new file of 10 GiB costs one
-record in the journal and shows nothing of the files that had its blocks before.
+A file's extents are in file order and have no gaps. An extent that is not `written` reads as zeros
+regardless of the disk's content. Creating a 10 GiB file therefore costs one journal record and
+exposes no data of the files that used its blocks before.
 """
 
 from collections.abc import Iterable, Sequence
@@ -11,12 +11,12 @@ from dataclasses import dataclass, replace
 from agent.storage.errors import BadRange
 
 BLOCK_BYTES = 4096
-"""The file system's block, whatever the disk's own block is."""
+"""The file system's block size, independent of the disk's."""
 
 
 @dataclass(frozen=True, slots=True)
 class Extent:
-    """Neighbouring blocks of the disk, counted in the file system's blocks."""
+    """A contiguous range of the disk, in file system blocks."""
 
     start: int
     blocks: int
@@ -29,7 +29,7 @@ class Extent:
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """A part of a request that lies in one piece on the disk, in bytes."""
+    """A part of a request that is contiguous on disk, in bytes."""
 
     disk_offset: int
     length_bytes: int
@@ -45,7 +45,7 @@ def total_blocks(extents: Iterable[Extent]) -> int:
 
 
 def merged(extents: Iterable[Extent]) -> tuple[Extent, ...]:
-    """The same blocks in as few extents as can be; the order stays."""
+    """Merge adjacent extents and drop empty ones, preserving order."""
     out: list[Extent] = []
     for extent in extents:
         if extent.blocks == 0:
@@ -58,7 +58,7 @@ def merged(extents: Iterable[Extent]) -> tuple[Extent, ...]:
 
 
 def part(extents: Sequence[Extent], first: int, blocks: int) -> tuple[Extent, ...]:
-    """Blocks `first` to `first + blocks` of the file; less if the file ends before."""
+    """Return the extents of file blocks `first` to `first + blocks`, clipped to the file."""
     out, at = [], 0
     last = first + blocks
     for extent in extents:
@@ -72,7 +72,7 @@ def part(extents: Sequence[Extent], first: int, blocks: int) -> tuple[Extent, ..
 
 
 def with_written(extents: Sequence[Extent], first: int, blocks: int) -> tuple[Extent, ...]:
-    """The same extents after blocks `first` to `first + blocks` were written."""
+    """Return the extents with file blocks `first` to `first + blocks` marked as written."""
     middle = (replace(extent, written=True) for extent in part(extents, first, blocks))
     behind = first + blocks
     return merged(
@@ -85,12 +85,12 @@ def with_written(extents: Sequence[Extent], first: int, blocks: int) -> tuple[Ex
 
 
 def runs(extents: Sequence[Extent], offset: int, length_bytes: int) -> tuple[Run, ...]:
-    """Where the bytes `offset` to `offset + length_bytes` of a file lie.
+    """Map a byte range of a file to runs on disk.
 
-    What lies past the last extent is an error: the caller holds reads to the size of the file.
+    Raises `BadRange` past the last extent. The caller limits reads to the file's size.
     """
     if offset < 0 or length_bytes < 0:
-        raise BadRange(f"an offset of {offset} and a length of {length_bytes} make no range")
+        raise BadRange(f"invalid range: offset {offset}, length {length_bytes}")
     out, at, last = [], 0, offset + length_bytes
     for extent in extents:
         high = at + extent.blocks * BLOCK_BYTES
@@ -102,5 +102,5 @@ def runs(extents: Sequence[Extent], offset: int, length_bytes: int) -> tuple[Run
         if at >= last:
             break
     if at < last:
-        raise BadRange(f"the file's blocks end at byte {at}, and byte {last} was asked for")
+        raise BadRange(f"the range ends at byte {last}, but the file's blocks end at byte {at}")
     return tuple(out)

@@ -1,8 +1,8 @@
-"""A mounted volume, as its owner has it: the only writer of its metadata.
+"""File system operations on a mounted volume. The owner is the only writer of its metadata.
 
-Each operation checks everything first, then changes memory and is *pending* until `commit`. An
-answer, also one that only reads, goes out when every transaction that was pending or under way
-when it was asked is on the disk. After a transaction that failed, mount anew.
+Each operation validates its arguments, changes memory, and is then pending until `commit`. The
+caller must hold every reply, even to a read, until all transactions that were pending or in flight
+at the time of the request are on disk. After a failed transaction, remount.
 """
 
 from collections import Counter
@@ -31,13 +31,16 @@ SIZE_BYTES_MAX = 1 << 62
 
 
 PIECE_BLOCKS = PIECE_BYTES // BLOCK_BYTES
-"""First writes are prepared a MiB at a time: one question for 256 random writes, and a file is
-never in more pieces than MiBs because of them."""
+"""Unwritten blocks are converted 1 MiB at a time.
+
+One request then covers 256 random writes, and conversion splits a file into at most one extent per
+MiB.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Opened:
-    """What a holder gets; extents that are not written read as zeros."""
+    """An open file as its holder sees it. Unwritten extents read as zeros."""
 
     grant: int
     file: int
@@ -47,7 +50,7 @@ class Opened:
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """A file or folder as `list` and `stat` show it."""
+    """A file or folder, as returned by `list` and `stat`."""
 
     name: str
     is_folder: bool
@@ -57,8 +60,9 @@ class Entry:
 
 
 class Filesystem:
-    """Made by a mount; see `recovery`. What is refused raises a `VolumeError`. Offsets and lengths
-    are in bytes of the file.
+    """A mounted volume, created by `recovery.mount`.
+
+    A refused operation raises `VolumeError`. Offsets and lengths are in bytes within the file.
     """
 
     def __init__(self, committer: Committer) -> None:
@@ -68,11 +72,11 @@ class Filesystem:
     def metadata(self) -> Metadata:
         return self.committer.metadata
 
-    # ---- what it is
+    # ---- properties
 
     @property
     def read_only_because(self) -> str | None:
-        """A sentence if the volume is damaged and only reading is allowed."""
+        """The damage that made the volume read-only, or None if it is writable."""
         return self.committer.read_only_because
 
     @property
@@ -81,15 +85,15 @@ class Filesystem:
 
     @property
     def free_bytes(self) -> int:
-        """What the next `create` can have; quarantine is not free."""
+        """Space available to the next `create`. Quarantined blocks do not count."""
         return self.committer.free.blocks * BLOCK_BYTES
 
-    # ---- looking
+    # ---- queries
 
     def list(self, path: str) -> tuple[Entry, ...]:
         node = self._find(path)
         if not node.is_folder:
-            raise WrongKind(f"{path} is a file: only a folder has a list")
+            raise WrongKind(f"cannot list {path}: it is a file, not a folder")
         names = self.metadata.children[node.id]
         return tuple(_entry(self.metadata.nodes[names[name]]) for name in sorted(names))
 
@@ -103,7 +107,7 @@ class Filesystem:
             return False
         return True
 
-    # ---- changing the tree
+    # ---- changes to the directory tree
 
     def make_folder(self, path: str) -> int:
         parent, name = self._new_place(path)
@@ -112,7 +116,7 @@ class Filesystem:
         return file
 
     def create(self, path: str, size_bytes: int = 0) -> int:
-        """All blocks are allocated and read as zeros until they are written."""
+        """Create a file with all its blocks allocated. They read as zeros until written."""
         parent, name = self._new_place(path)
         _check_size(size_bytes)
         extents = self.committer.free.choose(blocks_for(size_bytes))
@@ -121,26 +125,29 @@ class Filesystem:
         return file
 
     def delete(self, path: str, even_open: bool = False) -> None:
-        """A file that is open goes only if asked; its blocks stay in quarantine meanwhile."""
+        """Delete a file or an empty folder.
+
+        An open file needs `even_open`, and its blocks are quarantined until it is closed.
+        """
         node = self._find(path)
         if node.id == ROOT:
-            raise WrongKind("/ is the root of the volume and stays")
+            raise WrongKind("cannot delete /, the root of the volume")
         self._refuse_if_open(path, node, even_open)
         if self.metadata.children.get(node.id):
-            raise FolderNotEmpty(f"the folder {path} is not empty: delete what is in it first")
+            raise FolderNotEmpty(f"folder {path} is not empty: delete its contents first")
         self.committer.change(journal_records.Deleted(node.id))
 
     def rename(self, path: str, to: str, replace: bool = False) -> None:
-        """`replace`: a file that has the new name goes in the same instant."""
+        """Rename a file or folder. With `replace`, atomically replace an existing file at `to`."""
         node = self._find(path)
         if node.id == ROOT:
-            raise WrongKind("/ is the root of the volume and stays")
+            raise WrongKind("cannot rename /, the root of the volume")
         folder, name = self._parent_of(to)
         if node.is_folder:
             above = folder
             while above.id != ROOT:
                 if above.id == node.id:
-                    raise BadRange(f"{to} lies inside of {path}, which cannot move into itself")
+                    raise BadRange(f"cannot move {path} into itself, to {to}")
                 above = self.metadata.nodes[above.parent]
         replaced = self.metadata.children[folder.id].get(folded(name), 0)
         if replaced == node.id:
@@ -148,61 +155,64 @@ class Filesystem:
         if replaced:
             other = self.metadata.nodes[replaced]
             if not replace or other.is_folder or node.is_folder:
-                raise FileExists(f"{to} is there already")
+                raise FileExists(f"{to} already exists")
             self._refuse_if_open(to, other, False)
         self.committer.change(journal_records.Moved(node.id, folder.id, name, replaced))
 
     def grow(self, path: str, size_bytes: int) -> None:
-        """What is added reads as zeros."""
+        """Extend a file. The added range reads as zeros."""
         node = self._find_file(path)
         _check_size(size_bytes)
         if size_bytes < node.size_bytes:
-            raise BadRange(f"{path} has {node.size_bytes} bytes already: truncate it instead")
+            raise BadRange(f"{path} already has {node.size_bytes} bytes: truncate it instead")
         more = blocks_for(size_bytes) - total_blocks(node.extents)
         after = node.extents[-1].end if node.extents else None
         extents = self.committer.free.choose(more, after)
         self.committer.change(journal_records.Grown(node.id, size_bytes, extents))
 
     def truncate(self, path: str, size_bytes: int) -> None:
-        """To whole blocks: the rest of a cut block would keep old bytes for a later `grow`."""
+        """Shrink a file to whole blocks. A partial block would expose old data after `grow`."""
         node = self._find_file(path)
         _check_size(size_bytes)
         if size_bytes > node.size_bytes:
             raise BadRange(f"{path} has only {node.size_bytes} bytes: grow it instead")
         if size_bytes % BLOCK_BYTES and size_bytes != node.size_bytes:
-            raise BadRange(f"{size_bytes} bytes end inside of a block of {BLOCK_BYTES}")
+            raise BadRange(
+                f"cannot truncate to {size_bytes} bytes: the size must be a multiple of "
+                f"{BLOCK_BYTES}"
+            )
         self.committer.change(journal_records.Truncated(node.id, size_bytes))
 
-    # ---- to the disk
+    # ---- commit
 
     @property
     def is_batch_full(self) -> bool:
-        """Commit before more is asked."""
+        """Whether the caller should commit before the next operation."""
         return self.committer.is_batch_full
 
     def commit(self) -> Transaction:
-        """Everything pending as one transaction; it is empty if nothing is."""
+        """Return all pending changes as one transaction, which is empty if there are none."""
         return self.committer.commit()
 
-    # ---- finding
+    # ---- helpers for tree changes
 
     def _new_place(self, path: str) -> tuple[int, str]:
         folder, name = self._parent_of(path)
         if folded(name) in self.metadata.children[folder.id]:
-            raise FileExists(f"{path} is there already")
+            raise FileExists(f"{path} already exists")
         return folder.id, name
 
     def _parent_of(self, path: str) -> tuple[Node, str]:
         names = paths.parts(path)
         if not names:
-            raise FileExists("/ is the root of the volume: it is always there")
+            raise FileExists("/ is the root of the volume and always exists")
         return self._walk(path, names[:-1], wants_folder=True), names[-1]
 
     def _refuse_if_open(self, path: str, node: Node, even_open: bool) -> None:
         held = sorted(self.metadata.grants_of.get(node.id, ()))
         if held and not even_open:
             holder = self.metadata.grants[held[0]].holder
-            raise FileInUse(f"{path} is open at {holder}: close it there first")
+            raise FileInUse(f"{path} is open on {holder}: close it there first")
 
     # ---- grants: which holder may use which blocks
     #
@@ -211,35 +221,39 @@ class Filesystem:
     def open(
         self, path: str, holder: str, writable: bool = False, vm: str | None = None, epoch: int = 0
     ) -> Opened:
-        """Refused under an older epoch than the VM has opened the file with before, and for writing
-        while another VM can write to it. Without `vm` no epoch stands behind it."""
+        """Open a file and issue a grant to `holder`.
+
+        Raises `StaleEpoch` if `vm` has opened the file at a newer epoch, and `FileInUse` if
+        `writable` is set and another VM has it open for writing. Without `vm`, the epoch is not
+        checked.
+        """
         node = self._find_file(path)
         if vm and epoch < (known := node.epochs.get(vm, 0)):
             raise StaleEpoch(
-                f"{path} was opened by {vm} under epoch {known}; {epoch} is older, so that the VM"
-                " runs elsewhere now"
+                f"stale epoch {epoch}: {vm} has opened {path} at epoch {known}, so the VM now "
+                "runs elsewhere"
             )
         if writable and (other := self._other_writer(node, vm or "")):
             raise FileInUse(
-                f"{path} is open for writing at {other.holder} by {other.vm or 'no VM'}:"
-                " close it there first"
+                f"{path} is open for writing on {other.holder} by {other.vm or 'the agent'}: "
+                "close it there first"
             )
         given = journal_records.Granted(
             self.metadata.next_grant, node.id, holder, writable, vm or "", epoch
         )
         if self.committer.read_only_because is not None and not writable:
-            self.metadata.apply(given)  # nothing can be freed, so nothing need be remembered
+            self.metadata.apply(given)  # no blocks can be freed, so the grant needs no journaling
         else:
             self.committer.change(given)
         return Opened(given.grant, node.id, node.size_bytes, node.extents)
 
     def look(self, grant: int) -> Opened:
-        """The file as it is now."""
+        """Return the current size and extents of an open file."""
         node = self._file_of(self._valid(grant))
         return Opened(grant, node.id, node.size_bytes, node.extents)
 
     def close(self, grant: int) -> None:
-        """Allowed under any epoch. The holder writes nothing more under this grant."""
+        """Return a grant, even one with a stale epoch. The holder must have stopped writing."""
         self._grant(grant)
         if self.committer.read_only_because is not None:
             self.metadata.apply(journal_records.Returned(grant))
@@ -247,7 +261,7 @@ class Filesystem:
             self.committer.change(journal_records.Returned(grant))
 
     def fence(self, holder: str) -> int:
-        """Take all grants of a holder that can no longer write to the disk; how many it had."""
+        """Revoke all grants of a holder that can no longer write, and return their number."""
         held = sum(grant.holder == holder for grant in self.metadata.grants.values())
         if held and self.committer.read_only_because is not None:
             self.metadata.apply(journal_records.Fenced(holder))
@@ -256,12 +270,15 @@ class Filesystem:
         return held
 
     def holders(self) -> dict[str, int]:
-        """How many grants each holder has."""
+        """Return the number of grants per holder."""
         return dict(Counter(grant.holder for grant in self.metadata.grants.values()))
 
     def convert(self, grant: int, offset: int, length_bytes: int) -> tuple[Extent, ...]:
-        """Before a holder's first write there: whole MiBs around the range are zeroed and written
-        from then on. What the holder has written there without telling would be zeroed, too."""
+        """Convert unwritten blocks before a holder's first write to them.
+
+        The range is rounded out to whole MiBs, and its unwritten blocks are zeroed and marked as
+        written. Data that the holder wrote there without marking it is zeroed too.
+        """
         node = self._writable(grant, offset, length_bytes)
         whole = total_blocks(node.extents)
         low = offset // BLOCK_BYTES // PIECE_BLOCKS * PIECE_BLOCKS
@@ -274,11 +291,13 @@ class Filesystem:
         return node.extents
 
     def mark_written(self, grant: int, offset: int, length_bytes: int) -> tuple[Extent, ...]:
-        """After a holder's writes of exactly these blocks are on stable storage."""
+        """Mark blocks as written, once the holder's writes to them are on stable storage."""
         node = self._writable(grant, offset, length_bytes)
         end = offset + length_bytes
         if offset % BLOCK_BYTES or (end % BLOCK_BYTES and end != node.size_bytes):
-            raise BadRange(f"{offset} to {end} are not whole blocks of {BLOCK_BYTES} bytes")
+            raise BadRange(
+                f"the range {offset} to {end} is not aligned to {BLOCK_BYTES}-byte blocks"
+            )
         first, count = offset // BLOCK_BYTES, blocks_for(length_bytes)
         if not all(extent.written for extent in part(node.extents, first, count)):
             self.committer.change(journal_records.BecameWritten(node.id, first, count))
@@ -295,7 +314,7 @@ class Filesystem:
 
     def _grant(self, grant: int) -> Grant:
         if grant not in self.metadata.grants:
-            raise NoSuchGrant(f"nobody has grant {grant}: open the file again")
+            raise NoSuchGrant(f"unknown grant {grant}: reopen the file")
         return self.metadata.grants[grant]
 
     def _file_of(self, grant: Grant) -> Node:
@@ -304,13 +323,13 @@ class Filesystem:
         return self.metadata.nodes[grant.file]
 
     def _valid(self, id: int) -> Grant:
-        """A grant whose epoch is not of the past."""
+        """Return the grant. Raises `StaleEpoch` if its VM has reopened the file since."""
         grant = self._grant(id)
         newest = self._file_of(grant).epochs.get(grant.vm, 0) if grant.vm else 0
         if grant.vm and grant.epoch < newest:
             raise StaleEpoch(
-                f"{grant.vm} has opened the file under epoch {newest} since; {grant.epoch} may"
-                " only close it"
+                f"stale epoch {grant.epoch}: {grant.vm} reopened the file at epoch {newest}; this "
+                "handle can only be closed"
             )
         return grant
 
@@ -320,14 +339,15 @@ class Filesystem:
         if self.committer.read_only_because is not None:
             raise VolumeReadOnly(self.committer.read_only_because)
         if not grant.writable:
-            raise FileInUse(f"grant {id} is for reading only: open the file for writing")
+            raise FileInUse(f"grant {id} is read-only: open the file for writing")
         if offset < 0 or length_bytes < 0 or offset + length_bytes > node.size_bytes:
             raise BadRange(
-                f"{length_bytes} bytes at {offset} are not inside of {node.size_bytes} bytes"
+                f"{length_bytes} bytes at offset {offset} do not fit in a file of "
+                f"{node.size_bytes} bytes"
             )
         return node
 
-    # ---- finding
+    # ---- path lookup
 
     def _find(self, path: str) -> Node:
         return self._walk(path, paths.parts(path))
@@ -335,26 +355,26 @@ class Filesystem:
     def _find_file(self, path: str) -> Node:
         node = self._find(path)
         if node.is_folder:
-            raise WrongKind(f"{path} is a folder: a file is wanted")
+            raise WrongKind(f"{path} is a folder, not a file")
         return node
 
     def _walk(self, path: str, names: tuple[str, ...], wants_folder: bool = False) -> Node:
         node = self.metadata.nodes[ROOT]
         for name in names:
             if not node.is_folder:
-                raise WrongKind(f"{node.name!r} in {path} is a file: it has nothing in it")
+                raise WrongKind(f"{node.name!r} in {path} is a file, not a folder")
             id = self.metadata.children[node.id].get(paths.folded(name))
             if id is None:
-                raise NoSuchFile(f"there is no {name!r} in {path}")
+                raise NoSuchFile(f"{name!r} in {path} does not exist")
             node = self.metadata.nodes[id]
         if wants_folder and not node.is_folder:
-            raise WrongKind(f"{node.name!r} in {path} is a file: it has nothing in it")
+            raise WrongKind(f"{node.name!r} in {path} is a file, not a folder")
         return node
 
 
 def _check_size(size_bytes: int) -> None:
     if not 0 <= size_bytes <= SIZE_BYTES_MAX:
-        raise BadRange(f"a file cannot have {size_bytes} bytes")
+        raise BadRange(f"invalid file size: {size_bytes} bytes")
 
 
 def _entry(node: Node) -> Entry:

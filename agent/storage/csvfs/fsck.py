@@ -1,4 +1,4 @@
-"""The whole check of a volume, from its bytes alone or while it is mounted: `hvlab csv check`."""
+"""The full check of a volume, either offline or while mounted (`hvlab csv check`)."""
 
 from dataclasses import dataclass
 
@@ -9,13 +9,14 @@ from agent.storage.csvfs.filesystem import Filesystem
 from agent.storage.csvfs.layout import SUPERBLOCK_PLACES, read_superblock
 from agent.storage.csvfs.recovery import replayed
 from agent.storage.errors import NotMountable
+from protocol.units import plural
 
 __all__ = ["Finding", "Report", "check", "check_mounted"]
 
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """What was walked, and what was found."""
+    """The numbers of objects checked, and the findings."""
 
     files: int
     folders: int
@@ -28,8 +29,10 @@ class Report:
 
 
 def check(head: bytes, area: bytes, blocks: int) -> Report:
-    """Of a volume that nobody changes meanwhile. Broken copies are findings of their own, though
-    the next mount mends those that have a whole one beside them."""
+    """Check an unmounted volume from its raw bytes.
+
+    A damaged copy is reported even if the next mount can repair it from the intact copy.
+    """
     try:
         superblock = read_superblock(head, blocks)
         found = replayed(superblock, area)
@@ -39,13 +42,13 @@ def check(head: bytes, area: bytes, blocks: int) -> Report:
     copies = zip(SUPERBLOCK_PLACES, layout.copies(head), strict=True)
     for place, copy in copies:
         if copy is None:
-            message = f"the superblock in block {place} is broken; the other one is whole"
+            message = f"the superblock in block {place} is damaged; the other copy is intact"
             findings.append(Finding("broken-copy", message, harmful=False))
     for slot in found.broken_slots:
-        message = f"checkpoint {slot} is broken; the other one and the journal are whole"
+        message = f"checkpoint {slot} is damaged; the other checkpoint and the journal are intact"
         findings.append(Finding("broken-copy", message, harmful=False))
     if found.broken_records:
-        message = f"{found.broken_records} records of the journal have one broken copy"
+        message = f"{plural(found.broken_records, 'journal record')} with one damaged copy"
         findings.append(Finding("broken-copy", message, harmful=False))
     if found.damage is not None:
         findings.append(Finding("broken-journal", found.damage))
@@ -54,7 +57,7 @@ def check(head: bytes, area: bytes, blocks: int) -> Report:
 
 
 def check_mounted(filesystem: Filesystem) -> Report:
-    """Of a volume while it serves, with the free space that it counts."""
+    """Check a mounted volume, including its free space accounting."""
     committer, metadata = filesystem.committer, filesystem.metadata
     freed = sum(extent.blocks for extent in committer.freed)
     findings = [

@@ -1,4 +1,4 @@
-"""From changes in memory to blocks on the disk: many changes, one record, one flush."""
+"""Group commit: many in-memory changes become one journal record and one flush."""
 
 from agent.storage.csvfs import checkpoint, journal_records
 from agent.storage.csvfs.allocation import FreeSpace
@@ -11,7 +11,7 @@ from agent.storage.csvfs.transaction import Transaction, Write, Zero
 from agent.storage.errors import BatchFull, VolumeFull, VolumeReadOnly
 
 GROWTH_BYTES = 256
-"""More than any one change adds to a checkpoint beside its own bytes and its extents."""
+"""Upper bound on what a change adds to a checkpoint, beyond its encoding and its extents."""
 
 NEVER_REFUSED = (
     journal_records.Deleted,
@@ -19,11 +19,11 @@ NEVER_REFUSED = (
     journal_records.Fenced,
     journal_records.LeaksMended,
 )
-"""A full volume must still be able to become less full."""
+"""Changes that are allowed when metadata space is full, because they free some."""
 
 
 class Committer:
-    """Holds the metadata, the free space and what of both the journal has not been told yet."""
+    """Holds the metadata, the free space and the changes that are not yet journaled."""
 
     def __init__(
         self,
@@ -48,13 +48,13 @@ class Committer:
 
     @property
     def freed(self) -> tuple[Extent, ...]:
-        """Blocks that are free once the next commit is on the disk."""
+        """Blocks that become free once the next commit is on disk."""
         return tuple(self._freed)
 
     def change(self, change: Change, zeros: tuple[Extent, ...] = ()) -> None:
-        """Make a change that has been checked: in memory now, on the disk with the next commit.
+        """Apply a validated change in memory and queue it for the next commit.
 
-        `zeros` are zeroed before the journal says so.
+        The `zeros` extents are zeroed on disk before the journal record is written.
         """
         encoded = journal_records.encode(change)
         if self.read_only_because is not None:
@@ -62,16 +62,15 @@ class Committer:
         room = self.journal.payload_bytes_max
         if len(encoded) > room:
             raise VolumeFull(
-                "the free space is in too many pieces for one record of the journal:"
-                " ask for less at once"
+                "free space is too fragmented for one journal record: allocate less at a time"
             )
         if self._pending_bytes + len(encoded) > room:
-            raise BatchFull("the journal's next record is full: commit it, then ask again")
+            raise BatchFull("the pending journal record is full: commit it, then retry")
         self._refuse_if_no_room(change, len(encoded))
         moves = self.metadata.apply(change)
         self.free.take(moves.taken)
-        # What is freed now may hold a file until the journal says otherwise: it is not given to
-        # another before that, or a crash would leave the old file with the other's zeros.
+        # Freed blocks belong to the old file until the record is on disk. Reusing them earlier
+        # could leave that file with another file's zeros after a crash.
         self._freed.extend(moves.freed)
         self._pending.append(encoded)
         self._pending_bytes += len(encoded)
@@ -87,12 +86,12 @@ class Committer:
             growth = GROWTH_BYTES + EXTENT_COST * len(extents) + 9 * len(waiting) if waiting else 0
         if growth and self.metadata.cost_bytes + growth > self.journal.checkpoint_bytes_max:
             raise VolumeFull(
-                "the volume's metadata is full: it has too many files, or its free space is in"
-                " too many pieces; delete files that are not needed"
+                "the volume's metadata area is full: there are too many files, or free space is "
+                "too fragmented; delete unneeded files"
             )
 
     def commit(self) -> Transaction:
-        """All that is pending as one record. One transaction at a time goes to the disk."""
+        """Return the pending changes as one record. Write only one transaction at a time."""
         if not self._pending:
             return Transaction()
         stages: list[tuple[Write | Zero, ...]] = []
@@ -107,12 +106,14 @@ class Committer:
         return Transaction(tuple(stages))
 
     def checkpoint(self) -> Write:
-        """The metadata as it is now; never while changes are pending that no record holds."""
+        """Checkpoint the current metadata. Every applied change must already be in a record."""
         return self.journal.checkpoint(checkpoint.encode(self.metadata), self.superblock.epoch)
 
     def set_epoch(self, epoch: int, first: int = 0) -> Transaction:
-        """Both superblocks, one behind the other: a whole one is always there. `first` is the
-        place in `SUPERBLOCK_PLACES` that goes first."""
+        """Write the epoch to both superblocks, one after the other, so that one is always intact.
+
+        `first` is the index in `SUPERBLOCK_LOCATIONS` of the copy to write first.
+        """
         refuse_if_deposed(self.superblock, epoch)
         if self.read_only_because is not None:
             raise VolumeReadOnly(self.read_only_because)

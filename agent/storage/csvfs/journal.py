@@ -1,12 +1,13 @@
-"""The journal: a ring of records, written twice, and checkpoints that let its beginning be
-written over.
+"""The journal: a mirrored ring of records, and checkpoints that let old records be overwritten.
 
-A record begins on a block of its own, so writing one can never tear an older one. It names the
-one before it (sequence and checksum), so that what an earlier lap left in the ring is not taken
-for its continuation. It lies in both mirrors before anything in it is answered: after that, one
-broken block loses nothing. Of two checkpoints the older is written over, and the ring is kept
-back to where the *older* one ends: if the newer turns out broken, the older and the ring give the
-same.
+Each record starts on a new block, so a torn write cannot damage an older record. It carries its
+predecessor's sequence and checksum, so leftovers from an earlier lap of the ring are never mistaken
+for its continuation. A record is in both mirrors before any of its changes is acknowledged; after
+that, one bad block loses nothing.
+
+There are two checkpoint slots, and the older one is overwritten. The ring is retained back to the
+*older* checkpoint, so if the newer one is damaged, the older one plus the ring yields the same
+state.
 """
 
 import struct
@@ -26,8 +27,11 @@ _CHECKSUM_AT = HEADER_BYTES - 4
 
 @dataclass(frozen=True, slots=True)
 class Frame:
-    """A record, or a checkpoint: then `sequence` and `chain` are those of the last record in it,
-    and `position` is where the ring goes on behind it."""
+    """A journal record or a checkpoint.
+
+    In a checkpoint, `sequence` and `chain` are those of the last record that it includes, and
+    `position` is where the ring continues after that record.
+    """
 
     sequence: int
     epoch: int
@@ -42,7 +46,7 @@ class Frame:
 
 
 def packed(kind: bytes, uuid: bytes, frame: Frame) -> bytes:
-    """As whole blocks, with the checksum over all but itself."""
+    """Encode a frame as whole blocks. The checksum covers the other header fields and payload."""
     header = _HEADER.pack(
         kind,
         len(frame.payload),
@@ -59,7 +63,7 @@ def packed(kind: bytes, uuid: bytes, frame: Frame) -> bytes:
 
 
 def unpacked(kind: bytes, uuid: bytes, area: bytes, at: int, wraps: bool) -> Frame | None:
-    """The frame at block `at` of `area`, or None if there is no whole one."""
+    """Decode the frame at block `at` of `area`, or return None if there is no intact frame."""
     start = at * BLOCK_BYTES
     fields = area[start : start + HEADER_BYTES]
     if len(fields) < HEADER_BYTES or not fields.startswith(kind):
@@ -77,20 +81,23 @@ def unpacked(kind: bytes, uuid: bytes, area: bytes, at: int, wraps: bool) -> Fra
 
 
 class Journal:
-    """Where the next record and the next checkpoint go. It holds no metadata itself."""
+    """Tracks where the next record and checkpoint go. It holds no metadata."""
 
     def __init__(
         self, superblock: Superblock, sequence: int, chain: int, position: int, since: int = 0
     ) -> None:
-        """`sequence` and `chain` (its checksum) are those of the newest record, `position` where
-        the next one goes, `since` how many blocks of the ring lie behind the newest checkpoint."""
+        """Resume after the newest record, whose number is `sequence` and checksum `chain`.
+
+        `position` is where the next record goes. `since` is the number of ring blocks written since
+        the newest checkpoint.
+        """
         self._superblock = superblock
         self.sequence = sequence
         self.chain = chain
         self.position = position
         self.since = since
         self.slot = 0
-        """Where the next checkpoint goes."""
+        """The slot for the next checkpoint."""
 
     @property
     def ring(self) -> int:
@@ -98,7 +105,7 @@ class Journal:
 
     @property
     def payload_bytes_max(self) -> int:
-        """What one record can hold: a quarter of the ring."""
+        """The maximum payload of one record: a quarter of the ring."""
         return max(1, self.ring // 4) * BLOCK_BYTES - HEADER_BYTES
 
     @property
@@ -107,13 +114,15 @@ class Journal:
 
     @property
     def is_due(self) -> bool:
-        """A checkpoint is wanted before the next record: two checkpoints then never have more
-        than the whole ring behind them."""
+        """Whether a checkpoint must precede the next record.
+
+        The threshold ensures that the records since the older checkpoint always fit in the ring.
+        """
         return self.since >= max(1, self.ring // 4)
 
     def record(self, payload: bytes, epoch: int) -> tuple[Write, ...]:
-        """The next record, for both mirrors."""
-        assert len(payload) <= self.payload_bytes_max, "one record never takes a whole lap"
+        """Append a record and return its writes to both mirrors."""
+        assert len(payload) <= self.payload_bytes_max, "the record exceeds the maximum payload"
         frame = Frame(self.sequence + 1, epoch, self.chain, 0, payload)
         content = packed(RECORD, self._superblock.uuid, frame)
         writes = self.placed(content, self.position)
@@ -124,7 +133,7 @@ class Journal:
         return writes
 
     def placed(self, content: bytes, position: int) -> tuple[Write, ...]:
-        """Where a record's bytes go in both mirrors, around the end of the ring too."""
+        """Return the writes that put a record in both mirrors, wrapping at the end of the ring."""
         room = (self.ring - position) * BLOCK_BYTES
         head, tail = content[:room], content[room:]
         out = []
@@ -135,8 +144,8 @@ class Journal:
         return tuple(out)
 
     def checkpoint(self, payload: bytes, epoch: int) -> Write:
-        """Into the slot of the older one."""
-        assert len(payload) <= self.checkpoint_bytes_max, "metadata is refused before it is as big"
+        """Return the write that replaces the older checkpoint."""
+        assert len(payload) <= self.checkpoint_bytes_max, "the metadata exceeds the checkpoint slot"
         frame = Frame(self.sequence, epoch, self.chain, self.position, payload)
         write = Write(self._superblock.slots[self.slot], packed(SLOT, self._superblock.uuid, frame))
         self.slot = 1 - self.slot

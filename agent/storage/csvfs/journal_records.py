@@ -1,7 +1,7 @@
-"""What the journal says: each change of the metadata as its result, not as the wish that led to it.
+"""The metadata changes stored in the journal, and their encoding.
 
-A change names the blocks that were chosen, so replaying it asks nobody's choice again. One
-operation is one change, and one change is whole or not there.
+A change records the result of an operation, including the blocks chosen, so replay makes no
+allocation decisions. Each operation is one change, and a change is atomic.
 """
 
 from collections.abc import Sequence
@@ -12,6 +12,7 @@ import msgpack  # type: ignore[import-untyped]
 
 from agent.storage.csvfs.extents import Extent
 from agent.storage.errors import Damaged
+from protocol.units import plural
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,14 +33,14 @@ class FileMade:
 
 @dataclass(frozen=True, slots=True)
 class Deleted:
-    """Its blocks are free once no grant to it is left."""
+    """A file or folder was deleted. Its blocks are freed when its last grant is gone."""
 
     file: int
 
 
 @dataclass(frozen=True, slots=True)
 class Moved:
-    """`replaced` is the file that had the name before, or 0."""
+    """A rename. `replaced` is the file that had the new name, or 0."""
 
     file: int
     parent: int
@@ -49,7 +50,7 @@ class Moved:
 
 @dataclass(frozen=True, slots=True)
 class Grown:
-    """`extents` are added at the end."""
+    """A file was extended by appending `extents`."""
 
     file: int
     size_bytes: int
@@ -64,7 +65,7 @@ class Truncated:
 
 @dataclass(frozen=True, slots=True)
 class BecameWritten:
-    """Blocks of the file, counted from its beginning."""
+    """A range of a file was marked as written. `first` is a block number within the file."""
 
     file: int
     first: int
@@ -73,7 +74,7 @@ class BecameWritten:
 
 @dataclass(frozen=True, slots=True)
 class Granted:
-    """`vm` is empty where no VM stands behind the opening."""
+    """A file was opened. `vm` is empty if it was not opened for a VM."""
 
     grant: int
     file: int
@@ -90,14 +91,14 @@ class Returned:
 
 @dataclass(frozen=True, slots=True)
 class Fenced:
-    """`holder` can write no more, so all that it held is returned."""
+    """`holder` can no longer write, so all its grants are revoked."""
 
     holder: str
 
 
 @dataclass(frozen=True, slots=True)
 class LeaksMended:
-    """Quarantine that waits for no grant is over."""
+    """Quarantine entries that wait for no existing grant are released."""
 
 
 Change = (
@@ -118,7 +119,7 @@ KINDS: tuple[type[Any], ...] = (
     *(FolderMade, FileMade, Deleted, Moved, Grown, Truncated, BecameWritten),
     *(Granted, Returned, Fenced, LeaksMended),
 )
-"""A kind's place is its number on the disk: add at the end, never reorder."""
+"""A type's index is its number on disk. Append new types; never reorder."""
 
 NUMBERS = {kind: number for number, kind in enumerate(KINDS)}
 FIELDS = {kind: tuple((field.name, field.type) for field in fields(kind)) for kind in KINDS}
@@ -127,7 +128,7 @@ T = TypeVar("T", int, str, bool)
 
 
 def flat(extents: Sequence[Extent]) -> list[int]:
-    """Extents as plain numbers."""
+    """Flatten extents into a list of integers, three per extent."""
     return [
         number
         for extent in extents
@@ -137,7 +138,7 @@ def flat(extents: Sequence[Extent]) -> list[int]:
 
 def unflat(numbers: Any) -> tuple[Extent, ...]:
     if not isinstance(numbers, list) or len(numbers) % 3:
-        raise Damaged("a list of extents in the metadata is not made of threes")
+        raise Damaged("the length of an extent list in the metadata is not a multiple of three")
     for number in numbers:
         counted(number)
     return tuple(
@@ -148,13 +149,13 @@ def unflat(numbers: Any) -> tuple[Extent, ...]:
 
 def counted(value: Any) -> int:
     if type(value) is not int or value < 0:
-        raise Damaged(f"the metadata has {value!r} where a count belongs")
+        raise Damaged(f"the metadata has {value!r} where a non-negative integer is expected")
     return value
 
 
 def written_as(value: Any, kind: type[T]) -> T:
     if type(value) is not kind:
-        raise Damaged(f"the metadata has {value!r} where a {kind.__name__} belongs")
+        raise Damaged(f"the metadata has {value!r} where a {kind.__name__} is expected")
     return value
 
 
@@ -168,22 +169,24 @@ def encode(change: Change) -> bytes:
 
 
 def decode(payload: bytes) -> list[Change]:
-    """All changes of a record, in their order."""
+    """Decode all changes of a record, in order."""
     unpacker = msgpack.Unpacker(strict_map_key=False)
     unpacker.feed(payload)
     try:
         return [_change(values) for values in unpacker]
     except (ValueError, msgpack.UnpackException) as exc:
-        raise Damaged("a record of the journal is whole but makes no sense") from exc
+        raise Damaged("a journal record has a valid checksum but cannot be decoded") from exc
 
 
 def _change(values: Any) -> Change:
     if not isinstance(values, list) or not values or counted(values[0]) >= len(KINDS):
-        raise Damaged("the journal has a change of a kind that this version does not know")
+        raise Damaged("the journal contains a change type that this version does not support")
     kind = KINDS[values[0]]
     names = FIELDS[kind]
     if len(values) != len(names) + 1:
-        raise Damaged(f"the journal has a {kind.__name__} with {len(values) - 1} fields")
+        raise Damaged(
+            f"the journal contains a {kind.__name__} with {plural(len(values) - 1, 'field')}"
+        )
     out: dict[str, Any] = {}
     for (name, type_), value in zip(names, values[1:], strict=True):
         if type_ is int:

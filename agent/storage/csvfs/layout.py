@@ -1,4 +1,4 @@
-"""Where things lie on the disk of a volume, and the superblock that says so."""
+"""The on-disk layout of a volume, and the superblock that describes it."""
 
 import struct
 from dataclasses import dataclass, replace
@@ -10,7 +10,7 @@ from agent.storage.errors import BadName, Damaged, Deposed, DiskTooSmall, Foreig
 
 HEAD_BLOCKS = 16
 SUPERBLOCK_PLACES = (0, HEAD_BLOCKS - 1)
-"""Two copies, so far apart that what overwrites the first sectors of a disk spares the second."""
+"""Two copies, far enough apart that overwriting the disk's first sectors spares the second."""
 
 MAGIC = b"HVLABVOL"
 VERSION = 1
@@ -25,20 +25,20 @@ _CHECKSUM = struct.Struct(">I")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Superblock:
-    """All that must be known before anything else of a volume can be read."""
+    """The parameters needed to read the rest of a volume."""
 
     uuid: bytes
     label: str
     blocks: int
     journal_blocks: int
-    """Of each of the two mirrors."""
+    """Size of each of the two journal mirrors."""
 
     slot_blocks: int
-    """Of each of the two slots for checkpoints."""
+    """Size of each of the two checkpoint slots."""
 
     epoch: int = 0
     generation: int = 0
-    """Raised whenever the superblock is written: the copy with the higher one counts."""
+    """Incremented on every superblock write. The copy with the higher generation wins."""
 
     @property
     def journals(self) -> tuple[int, int]:
@@ -51,7 +51,7 @@ class Superblock:
 
     @property
     def metadata(self) -> Extent:
-        """Both journals and both slots: what a mount reads behind the head."""
+        """Both journals and both checkpoint slots: the area that a mount reads after the head."""
         return Extent(HEAD_BLOCKS, 2 * (self.journal_blocks + self.slot_blocks))
 
     @property
@@ -76,14 +76,17 @@ class Superblock:
 
 
 def planned(blocks: int, uuid: bytes, label: str, epoch: int) -> Superblock:
-    """How a disk of `blocks` is divided: about a thirtieth for metadata, never over 24 MiB."""
+    """Lay out a disk of `blocks` blocks. Metadata takes about 1/32 of it, and at most 24 MiB."""
     if blocks < DISK_BLOCKS_MIN:
         raise DiskTooSmall(
-            f"the disk has {blocks * BLOCK_BYTES} bytes, and a volume needs at least"
-            f" {DISK_BLOCKS_MIN * BLOCK_BYTES}"
+            f"the disk has {blocks * BLOCK_BYTES} bytes, but a volume needs at least "
+            f"{DISK_BLOCKS_MIN * BLOCK_BYTES}"
         )
     if len(label.encode()) > LABEL_BYTES_MAX or "\0" in label:
-        raise BadName(f"the label {label!r} is not one of at most {LABEL_BYTES_MAX} bytes")
+        raise BadName(
+            f"invalid label {label!r}: expected at most {LABEL_BYTES_MAX} bytes and no NUL "
+            "character"
+        )
     share = blocks // 128
     return Superblock(
         uuid=uuid,
@@ -97,15 +100,15 @@ def planned(blocks: int, uuid: bytes, label: str, epoch: int) -> Superblock:
 
 
 def parsed(block: bytes) -> Superblock | None:
-    """The superblock in this block, or None if it is not a whole one of ours."""
+    """Parse a superblock, or return None if the magic number or the checksum is wrong."""
     body, checksum = block[: -_CHECKSUM.size], block[-_CHECKSUM.size :]
     if not block.startswith(MAGIC) or _CHECKSUM.unpack(checksum) != (crc32c(body),):
         return None
     _, version, block_bytes, uuid, label, *numbers = _FIELDS.unpack_from(body)
     if version != VERSION or block_bytes != BLOCK_BYTES:
         raise Damaged(
-            f"the volume is of version {version} with blocks of {block_bytes} bytes; this program"
-            f" knows version {VERSION} with {BLOCK_BYTES}"
+            f"the volume has format version {version} with {block_bytes}-byte blocks; this "
+            f"program supports version {VERSION} with {BLOCK_BYTES}-byte blocks"
         )
     blocks, journal_blocks, slot_blocks, epoch, generation = numbers
     return Superblock(
@@ -120,29 +123,30 @@ def parsed(block: bytes) -> Superblock | None:
 
 
 def copies(head: bytes) -> list[Superblock | None]:
-    """Both copies, in the order of their places."""
+    """Parse both superblock copies, in disk order."""
     if len(head) < HEAD_BLOCKS * BLOCK_BYTES:
-        raise DiskTooSmall(f"the disk has only {len(head)} bytes: too few for a volume")
+        raise DiskTooSmall(f"the disk has only {len(head)} bytes, which is too small for a volume")
     return [
         parsed(head[place * BLOCK_BYTES : (place + 1) * BLOCK_BYTES]) for place in SUPERBLOCK_PLACES
     ]
 
 
 def read_superblock(head: bytes, blocks: int) -> Superblock:
-    """The newest whole copy; `head` is the disk's first `HEAD_BLOCKS` blocks. Raises
-    `ForeignContent`, `DiskTooSmall` or `Damaged`.
+    """Return the newest intact superblock. `head` is the disk's first `HEAD_BLOCKS` blocks.
+
+    Raises `ForeignContent`, `DiskTooSmall` or `Damaged`.
     """
     whole = [copy for copy in copies(head) if copy is not None]
     if not whole:
         if MAGIC in (head[place * BLOCK_BYTES :][: len(MAGIC)] for place in SUPERBLOCK_PLACES):
-            raise Damaged("there was a volume on the disk, but neither superblock is whole")
-        what = "something else than a volume" if any(head) else "nothing"
-        raise ForeignContent(f"the disk holds {what}; format it before it is mounted")
+            raise Damaged("the disk held a volume, but both superblocks are damaged")
+        what = "data that is not a volume" if any(head) else "nothing"
+        raise ForeignContent(f"the disk holds {what}; format it before mounting")
     newest = max(whole, key=lambda copy: copy.generation)
     if newest.blocks > blocks:
         raise DiskTooSmall(
-            f"the volume has {newest.blocks} blocks, and its disk only {blocks}:"
-            " give the disk its size back"
+            f"the volume has {newest.blocks} blocks, but its disk has only {blocks}: restore the "
+            "disk to its original size"
         )
     if (
         newest.journal_blocks < JOURNAL_BLOCKS_MIN
@@ -150,9 +154,8 @@ def read_superblock(head: bytes, blocks: int) -> Superblock:
         or newest.data.blocks < 0
     ):
         raise Damaged(
-            f"the superblock leaves {newest.journal_blocks} blocks for each journal and"
-            f" {newest.slot_blocks} for each checkpoint of {newest.blocks} in all: no volume is"
-            " divided so"
+            f"the superblock describes an invalid layout: {newest.journal_blocks} blocks per "
+            f"journal and {newest.slot_blocks} per checkpoint, of {newest.blocks} in total"
         )
     return newest
 
@@ -160,8 +163,8 @@ def read_superblock(head: bytes, blocks: int) -> Superblock:
 def refuse_if_deposed(superblock: Superblock, epoch: int) -> None:
     if superblock.epoch > epoch:
         raise Deposed(
-            f"the disk was mounted under epoch {superblock.epoch}, and {epoch} is older:"
-            " somebody else owns it now"
+            f"stale epoch {epoch}: the disk was mounted at epoch {superblock.epoch} and has a "
+            "newer owner"
         )
 
 

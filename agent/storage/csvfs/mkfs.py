@@ -1,4 +1,4 @@
-"""Make a volume on a disk, and never over something that nobody has agreed to lose."""
+"""Formatting of a volume. Existing data is overwritten only with `force`."""
 
 from agent.storage.csvfs import checkpoint, layout
 from agent.storage.csvfs.directory import Metadata
@@ -12,10 +12,11 @@ from agent.storage.errors import Damaged, ForeignContent
 def format_volume(
     head: bytes, blocks: int, uuid: bytes, label: str, epoch: int, force: bool = False
 ) -> Transaction:
-    """`head`: the disk's first `HEAD_BLOCKS` blocks as they are now; `uuid` must be new.
+    """Return the transaction that formats the disk.
 
-    `force` agrees to lose what the disk holds, but not to take it from a newer owner. Raises
-    `DiskTooSmall`, `BadName` for the label, `ForeignContent` or `Deposed`.
+    `head` is the current content of its first `HEAD_BLOCKS` blocks, and `uuid` must be new. `force`
+    allows overwriting existing data, but not that of a newer owner. Raises `DiskTooSmall`,
+    `BadName` (for the label), `ForeignContent` or `Deposed`.
     """
     superblock = layout.planned(blocks, uuid, label, epoch)
     _refuse(head, epoch, force)
@@ -23,13 +24,16 @@ def format_volume(
 
 
 def laid_out(superblock: Superblock) -> Transaction:
-    """An empty volume. The old superblocks go first and the new ones come last, so that a disk is
-    never half of one volume and half of another."""
-    assert len(superblock.uuid) == 16, "a uuid has 16 bytes"
+    """Return the transaction that writes an empty volume.
+
+    The old superblocks are erased first and the new ones are written last, so a crash never leaves
+    a mix of two volumes.
+    """
+    assert len(superblock.uuid) == 16, "a UUID has 16 bytes"
     journal = Journal(superblock, 0, 0, 0)
     empty = checkpoint.encode(Metadata())
     slots = [journal.checkpoint(empty, superblock.epoch) for _ in superblock.slots]
-    # Records of an older volume name its uuid, so the ring needs no zeros.
+    # Records of an older volume carry that volume's UUID, so the ring need not be zeroed.
     return Transaction(
         (
             tuple(Write(place, bytes(BLOCK_BYTES)) for place in SUPERBLOCK_PLACES),
@@ -43,16 +47,14 @@ def _refuse(head: bytes, epoch: int, force: bool) -> None:
     try:
         ours = [copy for copy in layout.copies(head) if copy is not None]
     except Damaged:
-        ours = []  # of a version unknown here, so foreign
+        ours = []  # an unknown format version counts as foreign data
     for copy in ours:
         layout.refuse_if_deposed(copy, epoch)
     if force or not any(head):
         return
     if ours:
         raise ForeignContent(
-            f"the disk holds the volume {ours[0].label!r} already: mount it, or format it with"
-            " force and lose it"
+            f"the disk already holds the volume {ours[0].label!r}: mount it, or format with force "
+            "to erase it"
         )
-    raise ForeignContent(
-        "the disk holds something that is not a volume: format it with force if that may be lost"
-    )
+    raise ForeignContent("the disk holds data that is not a volume: format with force to erase it")

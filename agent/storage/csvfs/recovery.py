@@ -1,9 +1,8 @@
-"""From the bytes of a disk to a mounted volume: the newest whole checkpoint, and every record after
-it.
+"""Mounting and crash recovery: load the newest intact checkpoint and replay later records.
 
-A record that was answered is whole in both mirrors. So where both are broken and nothing follows,
-the owner died while it wrote one that it never answered; where a whole one follows, something
-that was answered is lost, and the volume is read-only from then on.
+An acknowledged record is intact in both mirrors. If both copies of a record are damaged and nothing
+follows it, the owner crashed while writing it and never acknowledged it. If an intact record
+follows, acknowledged changes are lost and the volume becomes read-only.
 """
 
 from dataclasses import dataclass, field
@@ -18,21 +17,22 @@ from agent.storage.csvfs.journal import RECORD, SLOT, Frame, Journal, packed, un
 from agent.storage.csvfs.layout import HEAD_BLOCKS, Superblock, read_superblock, refuse_if_deposed
 from agent.storage.csvfs.transaction import Transaction, Write
 from agent.storage.errors import Damaged, Deposed
+from protocol.units import plural
 
 
 @dataclass(frozen=True, slots=True)
 class Mounted:
-    """`transaction` must be on the disk before the volume serves anything."""
+    """The result of a mount. Write `transaction` to disk before serving any request."""
 
     filesystem: Filesystem
     transaction: Transaction
     repairs: tuple[str, ...]
-    """What was found broken and is mended by the transaction, as sentences."""
+    """Descriptions of the damage that the transaction repairs."""
 
 
 @dataclass(slots=True)
 class Replay:
-    """What the metadata area says, and where it is broken."""
+    """The state recovered from the metadata area, and any damage found in it."""
 
     superblock: Superblock
     metadata: Metadata
@@ -45,14 +45,18 @@ class Replay:
 
 
 def mount(head: bytes, area: bytes, epoch: int, blocks: int) -> Mounted:
-    """`head`: the disk's first `HEAD_BLOCKS` blocks; `area`: what `superblock.metadata` names."""
+    """Mount a volume at `epoch`.
+
+    `head` is the disk's first `HEAD_BLOCKS` blocks, and `area` is the content of the
+    `superblock.metadata` extent.
+    """
     superblock = read_superblock(head, blocks)
     refuse_if_deposed(superblock, epoch)
     found = replayed(superblock, area)
     if found.epoch > epoch:
         raise Deposed(
-            f"the journal has records of epoch {found.epoch}, and {epoch} is older:"
-            " somebody else owns the volume now"
+            f"stale epoch {epoch}: the journal has records of epoch {found.epoch}, so the volume "
+            "has a newer owner"
         )
     findings = inspect(found.metadata, superblock)
     damage = found.damage or next(
@@ -69,43 +73,44 @@ def mount(head: bytes, area: bytes, epoch: int, blocks: int) -> Mounted:
 def _mended(
     committer: Committer, found: Replay, head: bytes, epoch: int, leaks: bool
 ) -> tuple[Transaction, tuple[str, ...]]:
-    """The first transaction of a mount: its epoch, a second copy of all that had lost one, and no
-    quarantine that nobody will end.
+    """Build a mount's first transaction, and list its repairs.
+
+    It writes the epoch, restores lost redundant copies and releases leaked quarantine.
     """
     copies = layout.copies(head)
     repairs = []
     if None in copies or copies[0] != copies[1]:
-        repairs.append("one superblock was broken or older than the other")
+        repairs.append("one superblock was damaged or older than the other")
     weaker = min((0, 1), key=lambda place: getattr(copies[place], "generation", -1))
     transaction = committer.set_epoch(epoch, first=weaker)
     if found.rewrites:
         transaction += Transaction((tuple(found.rewrites),))
     if found.broken_records:
-        repairs.append(f"{found.broken_records} records of the journal had one broken copy")
+        repairs.append(f"{plural(found.broken_records, 'journal record')} had one damaged copy")
     if found.broken_slots:
-        repairs.append("one checkpoint was broken, and the other was used")
+        repairs.append("one checkpoint was damaged, so the other was used")
         committer.journal.slot = found.broken_slots[0]
-        # The other one is older than the ring can promise from now on, so it is renewed, too.
+        # The ring will not be retained back to the surviving checkpoint, so rewrite both.
         transaction += Transaction(((committer.checkpoint(),), (committer.checkpoint(),)))
     elif committer.journal.is_due:
         transaction += Transaction(((committer.checkpoint(),),))
     if leaks:
-        repairs.append("quarantine waited for grants that nobody has")
+        repairs.append("blocks were quarantined for grants that no longer exist")
         committer.change(journal_records.LeaksMended())
         transaction += committer.commit()
     return transaction, tuple(repairs)
 
 
 def replayed(superblock: Superblock, area: bytes) -> Replay:
-    """Raises `Damaged` if no checkpoint is whole."""
+    """Load the newest checkpoint and replay the journal. Raises `Damaged` if none is intact."""
     expected = superblock.metadata.blocks * BLOCK_BYTES
     if len(area) < expected:
-        raise Damaged(f"the metadata has {len(area)} bytes where {expected} belong")
+        raise Damaged(f"the metadata area has {len(area)} bytes; expected {expected}")
     frames = [_slot(superblock, area, place) for place in (0, 1)]
     broken = tuple(place for place, frame in enumerate(frames) if frame is None)
     good = [(frame.sequence, place) for place, frame in enumerate(frames) if frame is not None]
     if not good:
-        raise Damaged("neither checkpoint of the volume is whole: restore it from a backup")
+        raise Damaged("both checkpoints of the volume are damaged: restore it from a backup")
     newest = max(good)[1]
     frame = frames[newest]
     assert frame is not None
@@ -130,7 +135,7 @@ def _mirrors(superblock: Superblock, area: bytes) -> list[bytes]:
 
 
 def _replay(found: Replay, mirrors: list[bytes]) -> None:
-    """Apply one record after the other until none fits."""
+    """Apply records in order until the chain ends."""
     journal, uuid = found.journal, found.superblock.uuid
     last: tuple[Write, ...] = ()
     while found.damage is None and journal.since < journal.ring:
@@ -159,18 +164,18 @@ def _replay(found: Replay, mirrors: list[bytes]) -> None:
         journal.sequence, journal.chain = frame.sequence, frame.checksum
         journal.position = (journal.position + frame.blocks) % journal.ring
         journal.since += frame.blocks
-    # The last one may have been read from a cache that a power cut empties: now it is kept.
+    # The last record may have come from a volatile disk cache. Rewrite it to make it durable.
     found.rewrites += last
     later = _latest(found, mirrors)
     if later is not None and later > journal.sequence:
         found.damage = (
-            f"the journal is broken behind record {journal.sequence}, and records up to {later}"
-            " were lost with it: the volume shows what was before and stays read-only"
+            f"the journal is damaged after record {journal.sequence}, and records up to {later} "
+            "are lost: the volume shows its earlier state and stays read-only"
         )
 
 
 def _latest(found: Replay, mirrors: list[bytes]) -> int | None:
-    """The highest record anywhere in the ring."""
+    """Return the highest sequence number of any intact record in the ring."""
     out = None
     for ring in mirrors:
         for block in range(found.journal.ring):

@@ -1,4 +1,4 @@
-"""A folder that goes with all that is in it."""
+"""Recursive removal of a deleted VM's folder."""
 
 from agent.storage.csvfs.filesystem import Filesystem
 from agent.storage.errors import NoSuchFile, WrongKind
@@ -6,10 +6,11 @@ from protocol.names import Epoch, VmName
 
 
 def remove_folder(filesystem: Filesystem, path: str, vm: VmName, vm_epoch: Epoch) -> None:
-    """Also what somebody has open, unless a newer VM of the name has it: then nothing of the older
-    one is left. That there is no such folder is no error.
+    """Remove a folder recursively, including open files. A missing folder is not an error.
 
-    Raises `BatchFull` when some of it has gone: commit, and ask again.
+    A folder is kept if a VM of the same name has opened one of its files at an epoch after
+    `vm_epoch`, because it then belongs to the newer VM. `BatchFull` means that removal is partly
+    done: commit, then call again.
     """
     try:
         entries = filesystem.list(path)

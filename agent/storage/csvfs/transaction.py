@@ -1,4 +1,4 @@
-"""What the owner's edge must do to the disk before it may answer."""
+"""The disk writes that the owner must complete before it acknowledges a change."""
 
 from dataclasses import dataclass
 
@@ -7,7 +7,7 @@ from agent.storage.csvfs.extents import BLOCK_BYTES, Extent
 
 @dataclass(frozen=True, slots=True)
 class Write:
-    """`content` is whole blocks, and belongs at `block`."""
+    """Write `content`, a whole number of blocks, at `block`."""
 
     block: int
     content: bytes
@@ -19,16 +19,18 @@ class Write:
 
 @dataclass(frozen=True, slots=True)
 class Zero:
-    """These blocks read as zeros from now on: by zeros, or by UNMAP where that promises them."""
+    """Make these blocks read as zeros, by writing zeros or by an UNMAP that guarantees them."""
 
     extent: Extent
 
 
 @dataclass(frozen=True, slots=True)
 class Transaction:
-    """Stages in their order: what is in one may reach the disk in any order, and all of it is on
-    stable storage before the next begins. Done when the last one is; a failure in between ends
-    the mount, since nobody knows what the disk holds: recover from it, do not repeat.
+    """An ordered list of stages.
+
+    Writes within a stage may reach the disk in any order, but all must be on stable storage before
+    the next stage starts. A failure leaves the disk's content unknown and ends the mount: remount
+    instead of retrying.
     """
 
     stages: tuple[tuple[Write | Zero, ...], ...] = ()

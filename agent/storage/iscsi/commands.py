@@ -1,4 +1,4 @@
-"""The commands that a node sends to a disk, as bytes with what goes along; and who a unit is."""
+"""Builders for the SCSI commands that a node sends, and parsing of a unit's identity."""
 
 from dataclasses import dataclass
 from struct import Struct
@@ -39,18 +39,19 @@ DISK_TYPE = 0
 
 
 def read_cdb(lba: int, blocks: int) -> bytes:
-    """READ (16): written here since there is one for every read of a guest."""
+    """Build a READ (16) CDB. It is packed directly, because every guest read needs one."""
     return _TRANSFER.pack(_READ16, 0, lba, blocks, 0, 0)
 
 
 def write_cdb(lba: int, blocks: int, fua: bool) -> bytes:
-    """WRITE (16)."""
+    """Build a WRITE (16) CDB."""
     return _TRANSFER.pack(_WRITE16, _FUA if fua else 0, lba, blocks, 0, 0)
 
 
 def register(present: int, key: int, persists: bool) -> tuple[bytes, bytes]:
-    """REGISTER `key` in place of `present`, of which 0 means none; where the target can do that it
-    remembers all registrations over a restart of its own.
+    """Build a REGISTER that replaces `present` (0 if unregistered) with `key`.
+
+    With `persists`, the target keeps all registrations across its own restarts (APTPL).
     """
     return _reserve_out(OutAction.REGISTER, OutParameters(present, key, persists), 0)
 
@@ -63,25 +64,25 @@ def can_persist(capabilities: bytes) -> bool:
 
 
 def register_anyhow(key: int, persists: bool) -> tuple[bytes, bytes]:
-    """REGISTER AND IGNORE EXISTING KEY: whatever an earlier life had registered over this nexus."""
+    """Build a REGISTER AND IGNORE EXISTING KEY, which replaces any key on this nexus."""
     return _reserve_out(OutAction.REGISTER_AND_IGNORE, OutParameters(0, key, persists), 0)
 
 
 def reserve(key: int, kind: Kind = Kind.WRITE_REGISTRANTS) -> tuple[bytes, bytes]:
-    """RESERVE, as clustered disks are reserved."""
+    """Build a RESERVE. The default type is the one used for cluster disks."""
     return _reserve_out(OutAction.RESERVE, OutParameters(key, persists=False), kind)
 
 
 def preempt(
     key: int, victim: int, abort: bool, kind: Kind = Kind.WRITE_REGISTRANTS
 ) -> tuple[bytes, bytes]:
-    """PREEMPT, mostly AND ABORT: all registrations under `victim` go."""
+    """Build a PREEMPT, or PREEMPT AND ABORT, which removes all registrations of `victim`."""
     action = OutAction.PREEMPT_AND_ABORT if abort else OutAction.PREEMPT
     return _reserve_out(action, OutParameters(key, victim, persists=False), kind)
 
 
 def clear(key: int) -> tuple[bytes, bytes]:
-    """CLEAR: all registrations and the reservation go."""
+    """Build a CLEAR, which removes all registrations and the reservation."""
     return _reserve_out(OutAction.CLEAR, OutParameters(key, persists=False), 0)
 
 
@@ -92,22 +93,22 @@ def _reserve_out(action: OutAction, parameters: OutParameters, kind: int) -> tup
 
 @dataclass(frozen=True, slots=True)
 class Unit:
-    """What a disk says of itself."""
+    """The identity and capacity that a logical unit reports."""
 
     naa: str
     product: str
     capacity: Capacity
     transfer_blocks_max: int = 0
-    """The largest transfer it takes, in blocks; 0 if it sets no limit."""
+    """The maximum transfer length in blocks; 0 means no limit."""
 
 
 def is_disk(inquiry: bytes) -> bool:
-    """Whether there is a unit, and it is a disk: targets have controllers as LUN 0."""
+    """Return whether the INQUIRY data describes a disk. LUN 0 is often a controller."""
     return len(inquiry) > 0 and inquiry[0] == DISK_TYPE
 
 
 def unit(inquiry: bytes, ids: bytes, limits: bytes, capacity: bytes) -> Unit:
-    """Raises `MediumError` where an answer makes no sense."""
+    """Parse a unit's INQUIRY and capacity data. Raises `MediumError` if it is malformed."""
     try:
         who = StandardInquiry.read(inquiry)
         naa = Designators.read(ids).naa

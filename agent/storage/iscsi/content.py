@@ -1,4 +1,4 @@
-"""What a disk holds before anybody has mounted it, as its first and last blocks tell."""
+"""Classification of an unmounted disk by its first and last blocks."""
 
 from dataclasses import dataclass
 
@@ -12,7 +12,7 @@ from protocol.names import Epoch
 
 @dataclass(frozen=True, slots=True)
 class Content:
-    """Of one disk; label and epoch are those of a volume of ours."""
+    """What a disk holds. `label` and `epoch` are set only for an hvlab volume."""
 
     kind: DiskContent = DiskContent.UNKNOWN
     label: str = ""
@@ -25,27 +25,30 @@ class Content:
 
     @property
     def is_spent(self) -> bool:
-        """Whether nobody has to agree to lose it: who owns a disk finds no witness in use there."""
+        """Whether it may be formatted without force: a witness on an owned disk is not in use."""
         return self.kind is DiskContent.WITNESS
 
 
 def why_unfit(block_bytes: int, blocks: int) -> str:
-    """Why no volume can lie on a disk with blocks of `block_bytes` that has room for `blocks` of
-    the file system; empty if one can.
+    """Return why a disk cannot hold a volume, or an empty string if it can.
+
+    `block_bytes` is the disk's block size, and `blocks` its capacity in file system blocks.
     """
     if BLOCK_BYTES % block_bytes:
-        return f"A disk with blocks of {block_bytes} bytes carries no volume."
-    return "" if blocks > HEAD_BLOCKS else "It is too small for a volume."
+        return f"A disk with {block_bytes}-byte blocks cannot hold a volume."
+    return "" if blocks > HEAD_BLOCKS else "The disk is too small for a volume."
 
 
 def content_in(head: bytes, tail: bytes, blocks: int) -> Content:
-    """`head` is the first `HEAD_BLOCKS` blocks of the file system, `tail` the last of `blocks`."""
+    """Classify a disk of `blocks` blocks by its first `HEAD_BLOCKS` blocks and its last block."""
     if not any(head) and not any(tail):
         return Content(DiskContent.BLANK)
     try:
         superblock = read_superblock(head, blocks)
     except ForeignContent as error:
-        if is_witness(head):  # only now: a volume leaves a record between its superblocks
+        if is_witness(
+            head
+        ):  # checked last: formatting leaves a witness record between the superblocks
             return Content(DiskContent.WITNESS)
         return Content(DiskContent.FOREIGN, reason=error.message)
     except NotMountable as error:

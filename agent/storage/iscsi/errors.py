@@ -1,11 +1,11 @@
-"""What may go wrong on the way to a target, below the errors that a disk shows to its users.
+"""iSCSI errors, which extend the disk errors in `agent.storage.errors`.
 
 ```text
 DiskError
-├── LoginRefused     definite    the target does not let this node in; the sentence says why
-├── SessionBroken    indefinite  the session ended, and with it the knowledge of what was under way
+├── LoginRefused     definite    the target refused the login; the message says why
+├── SessionBroken    indefinite  the session ended; in-flight commands have unknown outcomes
 └── MediumError
-    └── NoSpace      indefinite  the storage behind a thin disk is full
+    └── NoSpace      indefinite  the storage backing a thin-provisioned disk is full
 ```
 """
 
@@ -13,14 +13,14 @@ from agent.storage.errors import DiskError, MediumError
 
 
 class LoginRefused(DiskError):
-    """The target does not let this node in; the sentence says why."""
+    """The target refused the login; the message says why."""
 
     definite = True
 
 
 class SessionBroken(DiskError):
-    """The session ended before the command was answered."""
+    """The session ended before the command completed."""
 
 
 class NoSpace(MediumError):
-    """The storage behind a thin disk is full; the write may have been carried out in part."""
+    """The storage backing a thin-provisioned disk is full. The write may be partly applied."""

@@ -15,22 +15,22 @@ from protocol.scsi.sense import SenseKey
 from protocol.scsi.status import Status
 
 TRIES = 8
-"""A disk may have as much news for one session before it carries a command out."""
+"""Attempts per command. A disk may report several unit attentions before it runs one."""
 
 
 class Outcome(enum.Enum):
-    """What became of one command."""
+    """The outcome of one command."""
 
-    DONE = "it was carried out"
-    CONFLICT = "it was not, since another one holds the disk or a key is gone"
-    NEWS = "it was not; the disk had something to tell first"
-    ABORTED = "it has ended, and may have been carried out"
-    FAILED = "the disk could not, and perhaps did a part of it"
+    DONE = "executed"
+    CONFLICT = "not executed: another node holds the reservation, or the key is gone"
+    NEWS = "not executed: the disk reported a unit attention first"
+    ABORTED = "aborted, and possibly executed"
+    FAILED = "failed, and possibly executed in part"
 
 
 @dataclass(frozen=True, slots=True)
 class Ask:
-    """One SCSI command: its block, what goes along, and how much may come back."""
+    """One SCSI command: its CDB, the data to send and the maximum response size."""
 
     cdb: bytes
     out: bytes = b""
@@ -39,7 +39,7 @@ class Ask:
 
 @dataclass(frozen=True, slots=True)
 class Told:
-    """The answer to an `Ask`."""
+    """The response to a `Command`."""
 
     outcome: Outcome
     data: bytes | bytearray = b""
@@ -52,7 +52,7 @@ Talk = Generator[Ask, Told, Got]
 
 
 def told(task: Task) -> Told:
-    """What an answered command says. A session that broke is not told at all: the talk ends."""
+    """Convert a completed task into a response. A broken session ends the exchange instead."""
     found = ending(task)
     data = bytes(task.target[: task.got_bytes])
     match found.verdict:
@@ -70,7 +70,7 @@ def told(task: Task) -> Told:
 
 
 def asked(ask: Ask) -> Talk[bytes | None]:
-    """What came back; None for a conflict. For commands that may be repeated."""
+    """Run an idempotent command with retries. Return its data, or None on a conflict."""
     answer = Told(Outcome.FAILED)
     for _ in range(TRIES):
         answer = yield ask
@@ -80,4 +80,4 @@ def asked(ask: Ask) -> Talk[bytes | None]:
             return None
         if answer.outcome is Outcome.FAILED:
             break
-    raise answer.error or MediumError("the disk does not carry a command out, for no reason given")
+    raise answer.error or MediumError("the disk did not execute the command and gave no reason")

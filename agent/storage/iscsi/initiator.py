@@ -1,8 +1,8 @@
-"""One session with a portal of a target, from login to logout, at error recovery level 0.
+"""The state machine of one iSCSI session, from login to logout, at error recovery level 0.
 
-What arrives goes into `received`, time into `tick`, wishes into `submit`, `manage` and `leave`.
-What is to be sent collects in `outgoing`, answered commands in `finished`: the edge takes both away
-after each call. `ended` has a reason: nothing more is sent, `unanswered` may have been carried out.
+Inputs are PDUs (`on_pdu`), time (`tick`) and requests (`submit`, `manage`, `logout`). After each
+call, the I/O layer drains `outgoing` and `finished`. Once `end_reason` is set nothing more is sent,
+and the commands in `unanswered` may or may not have been executed.
 """
 
 from collections import deque
@@ -48,14 +48,14 @@ _DATA_IN = 0x25
 
 
 class Session:
-    """The machine. None of its methods raises for what the target sent: it ends instead."""
+    """One session. A protocol violation by the target ends the session and raises nothing."""
 
     def __init__(self, identity: Identity, patience: Patience) -> None:
         self.identity = identity
         self.phase = Phase.LOGIN
         self.ended = ""
         self.refused = False
-        """Whether it ended by a clear no of the target."""
+        """Whether the session ended because the target refused the login."""
 
         self.agreed = Agreed()
         self.portal_group: int | None = None
@@ -66,7 +66,7 @@ class Session:
         self._login = Login(identity)
         self._tasks: dict[int, Task] = {}
         self._waiting: deque[Task] = deque()
-        """Commands for which the target has no room yet."""
+        """Commands waiting for the target's command window to open."""
 
         self._requests: dict[int, Request] = {}
         self._ping: int | None = None
@@ -90,29 +90,29 @@ class Session:
 
     @property
     def unanswered(self) -> list[Task]:
-        """Commands that were sent, and those that wait to be."""
+        """Commands that are in flight or queued."""
         return [*self._tasks.values(), *self._waiting]
 
     def drop(self) -> list[Task]:
-        """After its end: the commands that were not answered, which nobody answers any more."""
+        """Remove and return the unanswered commands, after the session has ended."""
         left = self.unanswered
         self._tasks.clear()
         self._waiting.clear()
         return left
 
     def drop_requests(self) -> list[Request]:
-        """After its end: the other requests that were not answered."""
+        """Remove and return the unanswered non-SCSI requests, after the session has ended."""
         left = list(self._requests.values())
         self._requests.clear()
         return left
 
     def start(self, now: float) -> None:
-        """The connection stands."""
+        """Start the login, once the TCP connection is established."""
         self._heard_at = self._asked_at = now
         self.outgoing.append(self._login.first())
 
     def submit(self, task: Task, now: float) -> None:
-        """Send the command as soon as the target takes it."""
+        """Send the command, or queue it until the command window allows it."""
         assert self.phase is Phase.FULL, self.phase
         task.sent_at = now
         if self._waiting or (self._max_cmd_sn - self._cmd_sn) & _MASK >= _HALF:
@@ -121,7 +121,7 @@ class Session:
             self._send(task)
 
     def manage(self, function: TaskFunction, lun: int, task: Task | None, waiter: Any) -> None:
-        """Ask for the end of a command, of all of a LUN, or for a reset of it."""
+        """Send a task management request: abort a command or a task set, or reset the LUN."""
         assert self.phase is Phase.FULL, self.phase
         tag = self._next_tag()
         self._requests[tag] = Request(waiter)
@@ -133,7 +133,7 @@ class Session:
         self.outgoing.append(request)
 
     def ask(self, text: bytes, waiter: Any) -> None:
-        """A text request, such as SendTargets."""
+        """Send a text request, such as SendTargets."""
         assert self.phase is Phase.FULL, self.phase
         tag = self._next_tag()
         self._requests[tag] = Request(waiter)
@@ -149,16 +149,16 @@ class Session:
             reason = LogoutReason.CLOSE_SESSION
             self.outgoing.append(LogoutRequest(reason, tag, 0, self._cmd_sn, self._exp_stat_sn))
         elif self.phase is Phase.LOGIN:
-            self.end("it was left before the login was over")
+            self.end("the session was closed during login")
 
     def end(self, reason: str) -> None:
-        """The connection broke, or what came over it makes no sense."""
+        """End the session at once and discard unsent PDUs."""
         if self.phase is not Phase.ENDED:
             self.phase, self.ended = Phase.ENDED, reason
             self.outgoing.clear()
 
     def place(self, header: Buffer, length: int) -> memoryview | None:
-        """Where the data behind this header belong: straight in the reader's buffer."""
+        """Return the part of the reader's buffer into which a Data-In payload can be received."""
         if header[0] & 0x3F != _DATA_IN:
             return None
         task = self._tasks.get(int.from_bytes(header[16:20], "big"))
@@ -170,7 +170,7 @@ class Session:
         return task.target[at : at + length]
 
     def received(self, pdu: Pdu, now: float) -> None:
-        """One PDU of the target."""
+        """Handle one PDU from the target."""
         self._heard_at = now
         try:
             if self.phase is Phase.LOGIN:
@@ -178,23 +178,23 @@ class Session:
             elif self.phase is not Phase.ENDED:
                 handler = self._handlers.get(type(pdu))
                 if handler is None:
-                    raise BadPdu(f"a {type(pdu).__name__} is not what a target sends now")
+                    raise BadPdu(f"unexpected {type(pdu).__name__} from the target")
                 handler(pdu)
         except LoginRefused as error:
             self.refused = True
             self.end(error.message)
         except IscsiError as error:
-            self.end(f"the target breaks the rules: {error.message}")
+            self.end(f"protocol violation by the target: {error.message}")
 
     def tick(self, now: float) -> None:
-        """Called a few times a second: pings, and the end of patience."""
+        """Send pings and check timeouts. Call this a few times per second."""
         patience = self._patience
         if self.phase is Phase.LOGIN:
             if now - self._asked_at > patience.login_s:
-                self.end(f"the login was not over after {patience.login_s:g} s")
+                self.end(f"login timed out after {patience.login_s:g} s")
         elif self.phase is Phase.LEAVING:
             if now - self._heard_at > patience.answer_s:
-                self.end("the logout was not answered")
+                self.end("logout timed out")
         elif self.phase is Phase.FULL:
             self._tick_full(now)
 
@@ -202,20 +202,20 @@ class Session:
         patience = self._patience
         oldest = next(iter(self._tasks.values()), None)
         if oldest is not None and now - oldest.sent_at > patience.command_s:
-            self.end(f"a command was not answered for {patience.command_s:g} s")
+            self.end(f"a command timed out after {patience.command_s:g} s")
         elif self._ping is not None:
-            # Any sign of life after the ping will do: the answer may stand behind a lot of data.
+            # Any PDU after the ping counts as a reply: the NOP-In may be queued behind data.
             if self._heard_at >= self._asked_at and now - self._heard_at <= patience.answer_s:
                 return
             if now - self._asked_at > patience.answer_s:
-                self.end(f"no sign of the target for {now - self._heard_at:.1f} s")
+                self.end(f"the target has not responded for {now - self._heard_at:.1f} s")
         elif now - self._heard_at > patience.quiet_s:
             self._ping, self._asked_at = self._next_tag(), now
             self.outgoing.append(
                 NopOut(self._ping, NO_TAG, self._cmd_sn, self._exp_stat_sn, immediate=True)
             )
 
-    # ---- what is sent
+    # ---- sending
 
     def _next_tag(self) -> int:
         tag = self._tag
@@ -253,7 +253,7 @@ class Session:
             self._send_data(task, NO_TAG, rest)
 
     def _unasked(self, task: Task, total: int) -> tuple[Buffer, list[tuple[int, memoryview]]]:
-        """What of a write goes with its command, and what right behind it."""
+        """Split off a write's immediate data and its unsolicited Data-Out segments."""
         agreed = self.agreed
         head: Buffer = b""
         sent = 0
@@ -276,11 +276,11 @@ class Session:
             for number, (at, data) in enumerate(parts)
         ]
 
-    # ---- what arrives
+    # ---- receiving
 
     def _logging_in(self, pdu: Pdu) -> None:
         if not isinstance(pdu, LoginResponse):
-            raise BadPdu(f"a {type(pdu).__name__} comes during the login")
+            raise BadPdu(f"unexpected {type(pdu).__name__} during login")
         step = self._login.take(pdu)
         if not isinstance(step, LoggedIn):
             self.outgoing.append(step)
@@ -291,7 +291,7 @@ class Session:
         self._max_cmd_sn = step.max_cmd_sn
 
     def _window(self, exp_cmd_sn: int, max_cmd_sn: int) -> None:
-        """Take up the target's window; one that lies before the known one is old news."""
+        """Advance the command window, ignoring stale values, and send queued commands."""
         is_new = 0 < (max_cmd_sn - self._max_cmd_sn) & _MASK < _HALF
         if is_new and (max_cmd_sn - exp_cmd_sn + 1) & _MASK < _HALF:
             self._max_cmd_sn = max_cmd_sn
@@ -299,22 +299,24 @@ class Session:
             self._send(self._waiting.popleft())
 
     def _numbered(self, stat_sn: int) -> None:
-        """A status: each has the next number, or one is missing."""
+        """Check that StatSN is the next in sequence, and advance it."""
         if stat_sn != self._exp_stat_sn:
-            raise BadPdu(f"status {stat_sn} comes where {self._exp_stat_sn} was to be")
+            raise BadPdu(f"received StatSN {stat_sn}, expected {self._exp_stat_sn}")
         self._exp_stat_sn = stat_sn + 1 & _MASK
 
     def _data_in(self, pdu: DataIn) -> None:
         task = self._tasks.get(pdu.task_tag)
         if task is None:
-            raise BadPdu(f"data for a command {pdu.task_tag} that was not sent")
+            raise BadPdu(f"Data-In for unknown command {pdu.task_tag}")
         length = len(pdu.data)
         if (
             pdu.offset != task.got_bytes
             or pdu.offset + length > len(task.target)
             or pdu.data_sn != task.data_sn
         ):
-            raise BadPdu(f"data at {pdu.offset} where byte {task.got_bytes} is the next")
+            raise BadPdu(
+                f"unexpected Data-In at offset {pdu.offset}; the next byte is {task.got_bytes}"
+            )
         task.got_bytes += length
         task.data_sn += 1
         if pdu.status is not None:
@@ -327,10 +329,10 @@ class Session:
     def _response(self, pdu: ScsiResponse) -> None:
         task = self._tasks.get(pdu.task_tag)
         if task is None:
-            raise BadPdu(f"an answer to a command {pdu.task_tag} that was not sent")
+            raise BadPdu(f"response to unknown command {pdu.task_tag}")
         self._numbered(pdu.stat_sn)
         if pdu.response:
-            raise BadPdu(f"the target failed to carry out a command: response {pdu.response:02x}h")
+            raise BadPdu(f"the target failed to execute a command: response {pdu.response:02x}h")
         del self._tasks[pdu.task_tag]
         task.status, task.sense = pdu.status, pdu.sense
         self.finished.append(task)
@@ -339,13 +341,15 @@ class Session:
     def _ready(self, pdu: R2T) -> None:
         task = self._tasks.get(pdu.task_tag)
         if task is None:
-            raise BadPdu(f"data are asked for a command {pdu.task_tag} that was not sent")
+            raise BadPdu(f"R2T for unknown command {pdu.task_tag}")
         wanted, agreed = pdu.desired_bytes, self.agreed
         left = task.out_bytes - task.sent_bytes
         if pdu.offset != task.sent_bytes or not 0 < wanted <= min(left, agreed.burst_bytes_max):
-            raise BadPdu(f"{wanted} bytes from {pdu.offset} are asked for, {left} are left")
+            raise BadPdu(
+                f"invalid R2T for {wanted} bytes at offset {pdu.offset}; {left} bytes remain"
+            )
         if pdu.r2t_sn != task.r2t_sn or pdu.transfer_tag == NO_TAG:
-            raise BadPdu("a request for data has another number or tag than it must")
+            raise BadPdu("an R2T has the wrong sequence number or no transfer tag")
         task.r2t_sn += 1
         task.sent_bytes += wanted
         parts = task.cut(pdu.offset, wanted, agreed.send_bytes_max)
@@ -356,7 +360,7 @@ class Session:
         if pdu.task_tag != NO_TAG:
             self._numbered(pdu.stat_sn)
             if pdu.task_tag != self._ping:
-                raise BadPdu("a ping is answered that was not sent")
+                raise BadPdu("reply to a ping that was not sent")
             self._ping = None
         if pdu.transfer_tag != NO_TAG:
             pong = NopOut(
@@ -374,7 +378,7 @@ class Session:
     def _managed(self, pdu: TaskManagementResponse | TextResponse) -> None:
         request = self._requests.get(pdu.task_tag)
         if request is None:
-            raise BadPdu(f"an answer to a request {pdu.task_tag} that was not sent")
+            raise BadPdu(f"response to unknown request {pdu.task_tag}")
         self._numbered(pdu.stat_sn)
         del self._requests[pdu.task_tag]
         request.answer = pdu
@@ -383,18 +387,18 @@ class Session:
 
     def _logged_out(self, pdu: LogoutResponse) -> None:
         if self.phase is not Phase.LEAVING:
-            raise BadPdu("a logout is answered that was not asked for")
-        self.end("it was left")
+            raise BadPdu("logout response without a logout request")
+        self.end("logged out")
 
     def _told(self, pdu: AsyncMessage) -> None:
         self._numbered(pdu.stat_sn)
         match pdu.event:
             case AsyncEvent.LOGOUT_WANTED | AsyncEvent.CONNECTION_DROPS | AsyncEvent.SESSION_DROPS:
-                self.end("the target ends the session")
+                self.end("the target ended the session")
             case AsyncEvent.SCSI | AsyncEvent.NEGOTIATE:
                 self._window(pdu.exp_cmd_sn, pdu.max_cmd_sn)
             case _:
-                raise BadPdu(f"an asynchronous message of kind {pdu.event}")
+                raise BadPdu(f"unsupported asynchronous event {pdu.event}")
 
     def _rejected(self, pdu: Reject) -> None:
-        self.end(f"the target rejects what was sent, with reason {pdu.reason:02x}h")
+        self.end(f"the target rejected a PDU with reason {pdu.reason:02x}h")

@@ -1,4 +1,4 @@
-"""The way into a session: security with or without CHAP, then the operational keys."""
+"""The login phase: security negotiation with optional CHAP, then the operational keys."""
 
 from dataclasses import dataclass, field
 
@@ -16,31 +16,31 @@ STEPS_MAX = 20
 FIRST_CMD_SN = 1
 _PIECE_BYTES = 8192
 _REASONS = {
-    LoginStatus.AUTHENTICATION_FAILED: "name or secret of CHAP are wrong, or one is needed",
-    LoginStatus.FORBIDDEN: "this initiator is not allowed there",
-    LoginStatus.NOT_FOUND: "it has no target of this name",
-    LoginStatus.TOO_MANY_CONNECTIONS: "it takes no more connections",
-    LoginStatus.UNAVAILABLE: "the target is not available now",
-    LoginStatus.OUT_OF_RESOURCES: "it is out of resources",
+    LoginStatus.AUTHENTICATION_FAILED: "the CHAP name or secret is wrong or missing",
+    LoginStatus.FORBIDDEN: "this initiator is not authorised",
+    LoginStatus.NOT_FOUND: "no target has this name",
+    LoginStatus.TOO_MANY_CONNECTIONS: "too many connections",
+    LoginStatus.UNAVAILABLE: "the target is temporarily unavailable",
+    LoginStatus.OUT_OF_RESOURCES: "the target is out of resources",
 }
 
 
 def random_isid(qualifier: bytes) -> bytes:
-    """An ISID of the type `random` from 5 bytes, which are the initiator's to choose."""
+    """Build an ISID of the `random` type from 5 bytes chosen by the initiator."""
     assert len(qualifier) == 5, qualifier
     return b"\x80" + qualifier
 
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """Who logs in where. The same `isid` again takes the place of the session that had it."""
+    """Login parameters. Logging in with the `isid` of an existing session replaces that session."""
 
     initiator: str
     target: str
     isid: bytes
     credentials: Credentials | None = None
     target_credentials: Credentials | None = None
-    """What the target is to prove in its turn, with `challenge`, which is never used twice."""
+    """The target's credentials for mutual CHAP, checked with `challenge`. Never reuse one."""
 
     challenge: Challenge | None = None
     wishes: Wishes = field(default_factory=Wishes)
@@ -49,7 +49,7 @@ class Identity:
 
 @dataclass(frozen=True, slots=True)
 class LoggedIn:
-    """What holds for the session now."""
+    """The parameters negotiated for the session."""
 
     agreed: Agreed
     portal_group: int | None
@@ -58,8 +58,10 @@ class LoggedIn:
 
 
 class Login:
-    """Asks step by step; `take` gives the next request, or what was agreed. Raises `IscsiError`
-    for bytes that break the rules and `LoginRefused` for a clear no.
+    """The login state machine.
+
+    `on_response` returns the next request or the result. It raises `IscsiError` for a protocol
+    violation and `LoginRefused` for an explicit refusal.
     """
 
     def __init__(self, identity: Identity) -> None:
@@ -69,17 +71,17 @@ class Login:
         self._stage = SECURITY
         self._steps = 0
         self._chap = ""
-        """The step of CHAP that was asked last: method, challenge, or proof."""
+        """The CHAP step that was sent last: method, challenge or proof."""
 
         self._exp_stat_sn = 0
         self._portal_group: int | None = None
         self._unsaid: list[bytes] = []
-        """Pieces of a text that goes in several requests."""
+        """Unsent segments of a text that spans several requests."""
 
         self._transit = False
 
     def first(self) -> LoginRequest:
-        """Opens the dialogue."""
+        """Return the first login request."""
         who = self._identity
         pairs = [("InitiatorName", who.initiator)]
         if who.is_discovery:
@@ -92,7 +94,7 @@ class Login:
         return self._ask([*pairs, ("AuthMethod", "CHAP")], transit=False)
 
     def take(self, answer: LoginResponse) -> LoginRequest | LoggedIn:
-        """One answer of the target."""
+        """Handle a login response. Return the next request, or the result once logged in."""
         self._check(answer)
         self._exp_stat_sn = after(answer.stat_sn)
         pairs = self._texts.add(answer.data, answer.more)
@@ -112,23 +114,23 @@ class Login:
         if answer.status:
             raise LoginRefused(_refusal(self._identity.target, answer.status))
         if self._steps > STEPS_MAX:
-            raise BadNegotiation(f"the login has taken {STEPS_MAX} steps without an end")
+            raise BadNegotiation(f"login did not finish within {STEPS_MAX} steps")
         if answer.isid != self._identity.isid or answer.csg != self._stage:
-            raise BadNegotiation("the answer belongs to another login or to another stage")
+            raise BadNegotiation("the response belongs to another login or stage")
         if answer.transit and answer.nsg not in (OPERATIONAL, FULL_FEATURE):
-            raise BadNegotiation(f"the target goes on to stage {answer.nsg}")
+            raise BadNegotiation(f"the target moved to invalid stage {answer.nsg}")
         if answer.transit and (answer.more or self._unsaid):
-            raise BadNegotiation("the target goes on before all has been said")
+            raise BadNegotiation("the target changed stage before the text was complete")
 
     def _secured(self, said: dict[str, str], answer: LoginResponse) -> LoginRequest | LoggedIn:
         if self._identity.credentials is not None:
             request = self._prove(said, self._identity.credentials)
             if request is not None:
                 if answer.transit:
-                    raise BadChap("the target goes on before this node has shown who it is")
+                    raise BadChap("the target changed stage before this node had authenticated")
                 return request
         elif said.get("AuthMethod", "None") != "None":
-            raise LoginRefused("the target wants CHAP, and this node has no secret for it")
+            raise LoginRefused("the target requires CHAP, but this node has no secret configured")
         if not answer.transit:
             return self._ask([], transit=True)
         if answer.nsg == FULL_FEATURE:
@@ -137,19 +139,19 @@ class Login:
         return self._ask(self._negotiation.offer(), transit=True)
 
     def _prove(self, said: dict[str, str], mine: Credentials) -> LoginRequest | None:
-        """The next step of CHAP; None when it is over."""
+        """Return the next CHAP request, or None when authentication is complete."""
         if self._chap == "method":
             if said.get("AuthMethod") != "CHAP":
-                raise LoginRefused("the target does not speak CHAP, which this node insists on")
+                raise LoginRefused("the target does not support CHAP, which this node requires")
             self._chap = "challenge"
             return self._ask([("CHAP_A", ALGORITHM)], transit=False)
         if self._chap == "challenge":
             if said.get("CHAP_A") != ALGORITHM:
-                raise BadChap("the target did not choose MD5, which was all that was offered")
+                raise BadChap("the target did not choose MD5, the only algorithm offered")
             challenge = read_challenge(said)
             own = self._identity.challenge
             if own is not None and own.value == challenge.value:
-                raise BadChap("the target sends this node's own challenge back")
+                raise BadChap("the target reflected this node's own challenge")
             pairs = prove(challenge, mine)
             if own is not None and self._identity.target_credentials is not None:
                 pairs += own.pairs()
@@ -169,9 +171,9 @@ class Login:
         if not answer.transit:
             return self._ask(replies, transit=True)
         if replies:
-            raise BadNegotiation("the target ends the login with an offer")
+            raise BadNegotiation("the target made an offer in its final login response")
         if answer.nsg != FULL_FEATURE:
-            raise BadNegotiation("the target stays in the stage that it says it leaves")
+            raise BadNegotiation("the target signalled a transition but stayed in the same stage")
         return self._done(answer)
 
     def _done(self, answer: LoginResponse) -> LoggedIn:
@@ -209,7 +211,7 @@ class Login:
 
 def _refusal(target: str, status: int) -> str:
     reason = next((words for code, words in _REASONS.items() if code == status), "")
-    where = f"the target {target} refuses the login"
+    where = f"target {target} refused the login"
     if status >> 8 == 1:
-        return f"{where}: it has moved elsewhere, and nobody told where"
+        return f"{where}: the target has moved, and redirects are not followed"
     return f"{where}: {reason or f'status {status:04x}h'}"

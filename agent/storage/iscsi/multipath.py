@@ -1,9 +1,9 @@
-"""The paths of one node to a target: one session for each portal, and which of them to use.
+"""Multipath state: one session per portal, reconnect backoff and path selection.
 
-A path that broke may have left commands at the target that nobody answered. They are *unsettled*
-until a login under the same name and ISID (over this portal, or over another one of its portal
-group) has taken the place of the old session, which ends what it had under way (RFC 7143, 6.3.5).
-Only then may a write be repeated: else the old one could still arrive, and undo a newer one.
+A failed path may have left unanswered commands at the target. The path is *unsettled* until session
+reinstatement ends them (RFC 7143, 6.3.5): a login with the same name and ISID, through this portal
+or another in its portal group. Only then may a write be retried; otherwise the old write could
+still arrive and overwrite a newer one.
 """
 
 from collections.abc import Container, Iterable
@@ -16,7 +16,7 @@ BACKOFF_MAX_S = 2.0
 
 @dataclass(frozen=True, slots=True)
 class Down:
-    """Nothing goes over it; it is tried again at `retry_at`."""
+    """The path is down. The next connection attempt is at `retry_at`."""
 
     reason: str
     retry_at: float
@@ -25,14 +25,14 @@ class Down:
 
 @dataclass(frozen=True, slots=True)
 class Connecting:
-    """It is being tried."""
+    """A connection attempt is in progress."""
 
     tries: int
 
 
 @dataclass(frozen=True, slots=True)
 class Up:
-    """Commands go over it, and the target says to which portal group it belongs."""
+    """The path carries commands. `group` is the portal group tag reported by the target."""
 
     group: int | None
 
@@ -42,23 +42,23 @@ PathState: TypeAlias = Down | Connecting | Up
 
 @dataclass(slots=True)
 class Paths:
-    """All paths to one target by their numbers."""
+    """All paths to one target, indexed by number."""
 
     states: list[PathState]
     unsettled: set[int] = field(default_factory=set)
-    """Paths whose last session may still live at the target."""
+    """Paths whose last session may still be alive at the target."""
 
     groups: dict[int, int] = field(default_factory=dict)
-    """The portal group that each path had last."""
+    """The last known portal group of each path."""
 
     _turn: int = 0
 
     @classmethod
     def of(cls, count: int) -> "Paths":
-        return cls([Down("it was not tried yet", 0.0) for _ in range(count)])
+        return cls([Down("no connection attempt yet", 0.0) for _ in range(count)])
 
     def due(self, now: float) -> list[int]:
-        """Paths to try now."""
+        """Return the paths that are due for a connection attempt."""
         return [
             path
             for path, state in enumerate(self.states)
@@ -66,7 +66,7 @@ class Paths:
         ]
 
     def next_at(self) -> float | None:
-        """When the next one is due."""
+        """Return the time of the next connection attempt, or None if no path is down."""
         return min((s.retry_at for s in self.states if isinstance(s, Down)), default=None)
 
     def try_now(self, path: int) -> None:
@@ -75,14 +75,17 @@ class Paths:
         self.states[path] = Connecting(state.tries + 1)
 
     def came_up(self, path: int, group: int | None) -> None:
-        """Logged in: whatever the path's former session had under way has ended."""
+        """Record a login, which also ends the commands of the path's previous session."""
         self.states[path] = Up(group)
         self.unsettled.discard(path)
         if group is not None:
             self.groups[path] = group
 
     def lost(self, path: int, reason: str, now: float, unanswered: bool = False) -> None:
-        """It broke, or the try failed. `unanswered`: commands may still be at the target."""
+        """Record a failed path or connection attempt, and schedule a retry with backoff.
+
+        `unanswered` means that commands may still be pending at the target.
+        """
         state = self.states[path]
         tries = state.tries if isinstance(state, Connecting) else 0
         wait_s = min(BACKOFF_MAX_S, BACKOFF_FIRST_S * 2 ** min(tries - 1, 10)) if tries else 0.02
@@ -91,12 +94,13 @@ class Paths:
             self.unsettled.add(path)
 
     def settled(self, path: int) -> None:
-        """A login over another path has taken the place of this one's session."""
+        """Record that a login through another portal has replaced this path's session."""
         self.unsettled.discard(path)
 
     def settling(self) -> tuple[int, int] | None:
-        """A broken path that could not be rebuilt at once, and one over which to end its session:
-        both belong to the same portal group.
+        """Return an unsettled path that failed to reconnect, and a path to settle it through.
+
+        The second path is up and in the same portal group. Returns None if there is no such pair.
         """
         for path in sorted(self.unsettled):
             state, group = self.states[path], self.groups.get(path)
@@ -113,13 +117,13 @@ class Paths:
 
     @property
     def reasons(self) -> dict[int, str]:
-        """Why each path that is down is down."""
+        """The reason for each path that is down."""
         return {
             path: state.reason for path, state in enumerate(self.states) if isinstance(state, Down)
         }
 
     def for_read(self, fit: Iterable[int]) -> int | None:
-        """In turns over all paths that fit, since each brings its own share of the network."""
+        """Pick an eligible path round-robin, to use the bandwidth of all of them."""
         paths = [path for path in fit if isinstance(self.states[path], Up)]
         if not paths:
             return None
@@ -127,7 +131,7 @@ class Paths:
         return paths[self._turn % len(paths)]
 
     def for_write(self, fit: Container[int]) -> int | None:
-        """The first that fits: one path keeps the order of a stream of writes."""
+        """Pick the first eligible path. Using one path keeps a stream of writes in order."""
         for path, state in enumerate(self.states):
             if isinstance(state, Up) and path in fit:
                 return path

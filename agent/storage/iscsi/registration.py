@@ -1,10 +1,10 @@
-"""One node's registration with one disk: which paths carry it, and when it is lost for good.
+"""A node's persistent reservation key on one disk: which paths have it, and when it is lost.
 
-A node registers the same key on every path, and on a path that comes up later. A session that was
-rebuilt is mostly the same nexus for the target, which then still knows it; this is asked by
-registering the key *in place of itself*, which no unregistered nexus can. Only a nexus that the
-target does not know registers anew, and only while the key is still there through others: a key
-that was registered and is gone was preempted, and then this life of the node never comes back.
+A node registers the same key on every path, including paths that come up later. After a reconnect
+the target usually sees the same nexus, which is still registered. The node tests this by replacing
+the key *with itself*, which fails on an unregistered nexus. Only such a nexus registers again, and
+only while the key is still registered through other paths. A key that was registered and is now
+gone was preempted, and this incarnation never registers again.
 """
 
 import enum
@@ -16,30 +16,30 @@ from agent.storage.iscsi.tasks import Verdict
 
 @dataclass(slots=True)
 class Registration:
-    """What holds for one disk."""
+    """The registration state of one disk."""
 
     key: int = 0
-    """0: none is wanted."""
+    """The key to register; 0 means none."""
 
     lost: str = ""
-    """Why the key was taken away."""
+    """Why the key was lost; empty if it was not."""
 
     count: int = 0
-    """Registrations made in this life on all paths; it only grows."""
+    """The number of registrations made by this incarnation on all paths. It never decreases."""
 
     admitted: int = 0
     numbers: dict[int, int] = field(default_factory=dict)
-    """The number that its registration has, for each path that has one."""
+    """The sequence number of each registered path's registration."""
 
     was_made: bool = False
-    """Whether any path was ever registered under this key."""
+    """Whether any path has ever been registered with this key."""
 
     former: list[int] = field(default_factory=list)
-    """Keys that were given up, under which the target may still know a nexus."""
+    """Keys that were given up and may still be registered for a nexus."""
 
     def use(self, key: int) -> bool:
-        """Whether there is something to do: a lost registration stays lost."""
-        assert key, "a key of 0 is none"
+        """Switch to `key`, and return whether it must be registered. A lost disk stays lost."""
+        assert key, "0 is not a valid key"
         if self.lost or key == self.key or key in self.former:
             return False
         self._drop_key()
@@ -47,16 +47,16 @@ class Registration:
         return True
 
     def let_go(self) -> None:
-        """Given up by the node itself; the key is never used again."""
+        """Give up the key voluntarily. It is never used again."""
         self._drop_key()
         self.key = 0
 
     def admit(self, count: int) -> None:
-        """Guests' I/O may go where the registration's number is among the first `count`."""
+        """Allow guest I/O on the paths that hold one of the first `count` registrations."""
         self.admitted = max(self.admitted, count)
 
     def lose(self, reason: str) -> bool:
-        """Whether this is news."""
+        """Mark the key as lost, and return whether that changed the state."""
         if self.lost or not self.key:
             return False
         self.lost = reason
@@ -67,7 +67,7 @@ class Registration:
         return not self.lost and 0 < self.numbers.get(path, 0) <= self.admitted
 
     def covers(self, paths: Collection[int]) -> bool:
-        """Whether all these paths are registered, and there is one."""
+        """Return whether `paths` is not empty and all of them are registered."""
         return bool(paths) and all(path in self.numbers for path in paths)
 
     def made(self, path: int) -> None:
@@ -83,26 +83,28 @@ class Registration:
 
 
 class Step(enum.Enum):
-    """What to ask the target next, to have one path registered."""
+    """The next command needed to register a path."""
 
-    COLLECT = "TEST UNIT READY, until it has nothing more to tell of the past"
+    COLLECT = "TEST UNIT READY until no unit attention is left"
     READ_KEYS = "READ KEYS"
     CONFIRM = "REGISTER the key in place of itself"
-    REGISTER = "REGISTER the key where there was none"
+    REGISTER = "REGISTER the key on an unregistered nexus"
     REPLACE = "REGISTER the key in place of a former one"
-    DONE = "it is registered"
-    LOST = "the key was taken away, or somebody else's is there"
+    DONE = "registered"
+    LOST = "the key was preempted, or the nexus has a foreign key"
 
 
 COLLECTIONS_MAX = 16
 ROUNDS_MAX = 4
-"""A former key may be fenced between two questions; then the nexus, which was known by it, is free,
-and what was refused before is granted now.
+"""How often the sequence may start over.
+
+A former key can be fenced between two commands. Its nexus is then unregistered, so a REGISTER that
+was refused before now succeeds.
 """
 
 
 class Enrolment:
-    """Brings one path under the key; `ended` takes how the step ended, and finds the next."""
+    """The state machine that registers one path. Run `step`, then call `on_result`."""
 
     def __init__(self, registration: Registration, path: int) -> None:
         self.reason = ""
@@ -121,7 +123,7 @@ class Enrolment:
 
     @property
     def replaced_key(self) -> int:
-        """The key that REGISTER names as the present one."""
+        """The key that REGISTER passes as the current one."""
         match self.step:
             case Step.CONFIRM:
                 return self.key
@@ -134,7 +136,7 @@ class Enrolment:
         return self.step in (Step.DONE, Step.LOST)
 
     def ended(self, verdict: Verdict, keys: Collection[int] = ()) -> None:
-        """How the step ended; `keys` are those that READ KEYS found."""
+        """Advance to the next step. `keys` is the result of READ KEYS."""
         match self.step:
             case Step.COLLECT:
                 self._collections += 1
@@ -148,7 +150,7 @@ class Enrolment:
     def _keys_seen(self, keys: Collection[int]) -> None:
         registration = self._registration
         if registration.was_made and self.key not in keys:
-            self._lose("its key is not among those that the disk knows any more")
+            self._lose("the node's key is no longer registered with the disk")
         elif self._path in registration.numbers:
             self.step = Step.CONFIRM
         else:
@@ -157,16 +159,16 @@ class Enrolment:
     def _registered(self, fine: bool) -> None:
         registration, path = self._registration, self._path
         if registration.key != self.key or registration.lost:
-            self._lose("the key was given up meanwhile")
+            self._lose("the key was given up during registration")
         elif fine:
             if self.step is not Step.CONFIRM or path not in registration.numbers:
                 registration.made(path)
             self.step = Step.DONE
         elif self.step is Step.CONFIRM and path in registration.numbers:
-            del registration.numbers[path]  # a new nexus: the target does not know it
+            del registration.numbers[path]  # a new nexus, which is not registered
             self.step = Step.REGISTER
         elif self.step is Step.REGISTER and not self._asked_anew:
-            # The nexus has a key already: perhaps this one, by a request whose answer was lost.
+            # The nexus already has a key. It may be ours, from a request whose response was lost.
             self._asked_anew = True
             self.step = Step.CONFIRM
         else:
@@ -180,7 +182,7 @@ class Enrolment:
         elif self._rounds < ROUNDS_MAX:
             self._begin()
         else:
-            self._lose("the disk knows this node under a key that is not its own")
+            self._lose("the disk has a foreign key registered for this node")
 
     def _lose(self, reason: str) -> None:
         self.step, self.reason = Step.LOST, reason

@@ -1,4 +1,4 @@
-"""Where a session with a target stands, how long silence is borne, what else it may be asked."""
+"""The phases, timeouts and non-SCSI requests of an iSCSI session."""
 
 import enum
 from dataclasses import dataclass
@@ -8,32 +8,32 @@ from protocol.iscsi.responses import TaskManagementResponse, TextResponse
 
 
 class Phase(enum.Enum):
-    """Where a session stands."""
+    """The phase of a session."""
 
-    LOGIN = "it is asked who we are"
-    FULL = "commands are taken"
-    LEAVING = "it was asked to end"
-    ENDED = "it is over"
+    LOGIN = "logging in"
+    FULL = "full feature phase"
+    LEAVING = "logging out"
+    ENDED = "ended"
 
 
 @dataclass(frozen=True, slots=True)
 class Patience:
-    """How long silence is borne."""
+    """Session timeouts, in seconds."""
 
     login_s: float = 5.0
     quiet_s: float = 2.0
-    """Without a sign of the target for so long, it is asked for one."""
+    """Idle time after which the target is pinged."""
 
     answer_s: float = 3.0
-    """So long it may take to answer a ping, before the connection counts as dead."""
+    """Time to wait for a reply to a ping before the connection is considered dead."""
 
     command_s: float = 60.0
-    """So long a command may take while pings are answered."""
+    """Time that a command may take while the target still answers pings."""
 
 
 @dataclass(slots=True, eq=False)
 class Request:
-    """Something asked of the target that is no SCSI command: its answer is a PDU."""
+    """A task management or text request, and its response PDU."""
 
     waiter: Any = None
     answer: TaskManagementResponse | TextResponse | None = None

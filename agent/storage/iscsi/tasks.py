@@ -1,4 +1,4 @@
-"""One SCSI command on its way: what it takes along, what it brings back, and what its end means."""
+"""An in-flight SCSI command, its buffers, and the interpretation of its status."""
 
 import enum
 from collections.abc import Sequence
@@ -27,20 +27,20 @@ NOTHING = memoryview(b"")
 
 @dataclass(slots=True, eq=False)
 class Task:
-    """A command and its place in the memory of who asked; the session fills in the rest."""
+    """A command and the caller's buffers. The session fills in the remaining fields."""
 
     lun: int
-    """As it stands in a header."""
+    """The LUN field as encoded in a PDU header."""
 
     cdb: bytes
     target: memoryview = NOTHING
-    """Where what is read belongs."""
+    """The buffer that receives read data."""
 
     pieces: tuple[memoryview, ...] = ()
-    """What is written, one behind the other."""
+    """The buffers to write, in order."""
 
     waiter: Any = None
-    """Whom the edge tells; the machine does not look at it."""
+    """Used by the I/O layer to signal completion. The state machine ignores it."""
 
     out_bytes: int = 0
     tag: int = 0
@@ -57,11 +57,11 @@ class Task:
             self.out_bytes = sum(map(len, self.pieces))
 
     def again(self) -> "Task":
-        """The same command, to be sent anew."""
+        """Return a fresh copy of the command for a retry."""
         return Task(self.lun, self.cdb, self.target, self.pieces, self.waiter)
 
     def cut(self, offset: int, length: int, most: int) -> list[tuple[int, memoryview]]:
-        """This part of the data in segments of at most `most`, each with its offset; not copied."""
+        """Split a range of the write data into (offset, view) segments, without copying."""
         found = []
         start = 0
         end = offset + length
@@ -79,7 +79,7 @@ class Task:
 
 
 def pieces_of(buffers: Sequence[Buffer]) -> tuple[memoryview, ...]:
-    """Views of bytes; a few small buffers become one, which is cheaper than a PDU for each."""
+    """Return byte views of the buffers. Small ones are joined, which is cheaper than a PDU each."""
     if len(buffers) == 1:
         return (flat(buffers[0]),)
     views = tuple(view for view in map(flat, buffers) if len(view))
@@ -95,18 +95,18 @@ def flat(buffer: Buffer) -> memoryview:
 
 
 class Verdict(enum.Enum):
-    """What to do after a command ended."""
+    """What to do after a command has completed."""
 
-    FINE = "it was carried out"
-    AGAIN = "it was not carried out, for a reason that has passed with this answer"
-    LATER = "it was not carried out; the target is busy for a while"
-    PREEMPTED = "this node's registration or reservation was taken away"
-    FAILED = "repeating it makes no difference"
+    FINE = "executed"
+    AGAIN = "not executed; retry at once"
+    LATER = "not executed; the target is busy, so retry after a delay"
+    PREEMPTED = "this node's registration or reservation was preempted"
+    FAILED = "failed; a retry will not help"
 
 
 @dataclass(frozen=True, slots=True)
 class Ending:
-    """A verdict, and the error for who asked where there is one."""
+    """A verdict and, if the command did not succeed, the error for the caller."""
 
     verdict: Verdict
     error: DiskError | None = None
@@ -114,8 +114,10 @@ class Ending:
 
     @property
     def is_attention(self) -> bool:
-        """PREEMPTED by a unit attention: it tells of the past, once, and perhaps of a former key.
-        RESERVATION CONFLICT is about this command.
+        """Whether a unit attention reported the preemption.
+
+        A unit attention reports a past event once, and may concern a former key. RESERVATION
+        CONFLICT concerns this command.
         """
         return self.verdict is Verdict.PREEMPTED and self.sense is not None
 
@@ -125,19 +127,24 @@ _PREEMPTIONS = {RESERVATIONS_PREEMPTED.code, REGISTRATIONS_PREEMPTED.code}
 
 
 def ending(task: Task) -> Ending:
-    """What the status and the sense data of an answered command mean."""
+    """Interpret the status and sense data of a completed command."""
     match task.status:
         case Status.GOOD:
             return FINE
         case Status.RESERVATION_CONFLICT:
-            return Ending(Verdict.PREEMPTED, Conflict("a reservation keeps this node out"))
+            return Ending(
+                Verdict.PREEMPTED,
+                Conflict("reservation conflict: this node has no access to the disk"),
+            )
         case Status.BUSY | Status.TASK_SET_FULL:
-            return Ending(Verdict.LATER, MediumError("the target stays busy"))
+            return Ending(Verdict.LATER, MediumError("the target remains busy"))
         case Status.TASK_ABORTED:
-            return Ending(Verdict.AGAIN, MediumError("others abort the command again and again"))
+            return Ending(
+                Verdict.AGAIN, MediumError("the command is repeatedly aborted by another initiator")
+            )
         case Status.CHECK_CONDITION:
             return _by_sense(task.sense)
-    return Ending(Verdict.FAILED, MediumError(f"the target answers with status {task.status:02x}h"))
+    return Ending(Verdict.FAILED, MediumError(f"the target returned status {task.status:02x}h"))
 
 
 def _by_sense(data: bytes) -> Ending:
@@ -147,24 +154,24 @@ def _by_sense(data: bytes) -> Ending:
         return Ending(Verdict.FAILED, MediumError(error.message))
     match sense.key:
         case SenseKey.UNIT_ATTENTION if sense.code in _PREEMPTIONS:
-            return Ending(Verdict.PREEMPTED, Conflict(f"the target says {sense.name}"), sense)
+            return Ending(Verdict.PREEMPTED, Conflict(f"the target reported {sense.name}"), sense)
         case SenseKey.UNIT_ATTENTION | SenseKey.ABORTED_COMMAND:
-            return Ending(Verdict.AGAIN, MediumError(f"the target says {sense.name}"), sense)
+            return Ending(Verdict.AGAIN, MediumError(f"the target reported {sense.name}"), sense)
         case SenseKey.NO_SENSE | SenseKey.RECOVERED_ERROR:
             return Ending(Verdict.FINE, None, sense)
         case SenseKey.NOT_READY:
-            return Ending(Verdict.LATER, MediumError(f"the target says {sense.name}"), sense)
+            return Ending(Verdict.LATER, MediumError(f"the target reported {sense.name}"), sense)
         case _:
             return Ending(Verdict.FAILED, _failure(sense), sense)
 
 
 def _failure(sense: Sense) -> DiskError:
-    words = f"the target says {sense.name}"
+    words = f"the target reported {sense.name}"
     if sense.code == SPACE_EXHAUSTED.code:
         return NoSpace(words)
     if sense.code == LBA_OUT_OF_RANGE.code:
         return OutOfRange(words)
     if sense.code == UNIT_NOT_SUPPORTED.code:
-        # Not one bad place of a disk, but no disk: whoever owns it has to let it go.
-        return PathLost(f"there is no disk behind the path any more: {words}")
+        # The whole disk is gone, not just a block, so its owner must release it.
+        return PathLost(f"the disk no longer exists on this path: {words}")
     return MediumError(words)

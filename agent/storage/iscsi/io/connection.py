@@ -1,7 +1,7 @@
-"""One TCP connection to a portal, and the session on it: bytes in and out, as fast as they can.
+"""One TCP connection to a portal, and the iSCSI session on it.
 
-What a read brings is received straight into the reader's buffer where it is large; what a write
-takes along is handed to the kernel beside its headers, without a copy.
+Large reads are received directly into the caller's buffer. Write data is passed to the kernel
+together with its headers, without copying.
 """
 
 import asyncio
@@ -25,14 +25,14 @@ from protocol.iscsi.responses import TaskManagementResponse, TextResponse
 
 TICK_S = 0.25
 HARD_CLOSE = struct.pack("ii", 1, 0)
-"""Linger on, for no time: what is not sent yet is dropped, and the peer gets a reset."""
+"""SO_LINGER with a zero timeout: closing discards unsent data and resets the connection."""
 
 Ended = Callable[["Connection"], None]
 
 
 @dataclass(frozen=True, slots=True)
 class Portal:
-    """Where a target listens, and from which address of this node it is reached."""
+    """A target's address, and optionally the local address to connect from."""
 
     host: str
     port: int
@@ -40,7 +40,7 @@ class Portal:
 
 
 class Connection(asyncio.BufferedProtocol):
-    """Carries a `Session`; the result of a command's future is whether it was answered."""
+    """Runs a `Session` over an asyncio transport."""
 
     def __init__(self, identity: Identity, patience: Patience, on_end: Ended | None) -> None:
         self.session = Session(identity, patience)
@@ -57,7 +57,7 @@ class Connection(asyncio.BufferedProtocol):
         self._is_over = False
         self._flushes = False
 
-    # ---- what its users do
+    # ---- public interface
 
     async def ready(self) -> None:
         """Wait for the login. Raises `LoginRefused` or `SessionBroken`."""
@@ -70,7 +70,7 @@ class Connection(asyncio.BufferedProtocol):
         return self.session.phase is Phase.FULL
 
     def execute(self, task: Task) -> "asyncio.Future[bool]":
-        """Send a command. The future tells whether it was answered: `task` then has the rest."""
+        """Send a command. The future is True if it completed, and `task` then holds the result."""
         task.waiter = waiter = self._loop.create_future()
         session = self.session
         if session.phase is not Phase.FULL:
@@ -78,13 +78,13 @@ class Connection(asyncio.BufferedProtocol):
             return waiter
         session.submit(task, boottime())
         if session.outgoing and not self._flushes:
-            # One call to the kernel for all commands of this turn of the loop.
+            # Batch all commands of this event loop iteration into one system call.
             self._flushes = True
             self._loop.call_soon(self._flush)
         return waiter
 
     async def manage(self, function: TaskFunction, lun: int, task: Task | None = None) -> int:
-        """What the target answered to a task management request."""
+        """Send a task management request and return the response code."""
         if not self.is_up:
             raise SessionBroken(self.session.ended or "the session is not up")
         waiter: asyncio.Future[TaskManagementResponse | None] = self._loop.create_future()
@@ -96,7 +96,7 @@ class Connection(asyncio.BufferedProtocol):
         return answer.response
 
     async def ask(self, text: bytes) -> TextResponse:
-        """The answer to a text request."""
+        """Send a text request and return the response."""
         waiter: asyncio.Future[TextResponse | None] = self._loop.create_future()
         self.session.ask(text, waiter)
         self._send()
@@ -106,17 +106,17 @@ class Connection(asyncio.BufferedProtocol):
         return answer
 
     async def leave(self) -> None:
-        """Log out and wait for the end."""
+        """Log out and wait for the connection to close."""
         self.session.leave()
         self._settle()
         await self._closed
 
     def abort(self, reason: str) -> None:
-        """End it at once; nothing of it is sent any more."""
+        """End the session at once, discarding unsent data."""
         self.session.end(reason)
         self._settle()
 
-    # ---- what the loop calls
+    # ---- asyncio callbacks
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
@@ -137,7 +137,7 @@ class Connection(asyncio.BufferedProtocol):
                 if self._logging_in:
                     self._switch()
         except IscsiError as error:
-            session.end(f"what came is no iSCSI: {error.message}")
+            session.end(f"invalid iSCSI data: {error.message}")
         self._settle()
 
     def eof_received(self) -> bool:
@@ -146,15 +146,15 @@ class Connection(asyncio.BufferedProtocol):
         return False
 
     def connection_lost(self, error: Exception | None) -> None:
-        self.session.end(f"the connection broke: {error}" if error else "the connection broke")
+        self.session.end(f"connection lost: {error}" if error else "connection lost")
         self._settle()
         if not self._closed.done():
             self._closed.set_result(None)
 
-    # ---- inside
+    # ---- internals
 
     def _switch(self) -> None:
-        """Once the login is over, what was agreed holds for the next PDU."""
+        """Once the login is complete, apply the negotiated digests from the next PDU on."""
         if self.session.phase is Phase.LOGIN:
             return
         self._logging_in = False
@@ -165,7 +165,7 @@ class Connection(asyncio.BufferedProtocol):
             self._ready.set_result(True)
 
     def _settle(self) -> None:
-        """Send what is to be sent, tell who waits, and see whether it is the end."""
+        """Send queued PDUs, wake the waiters of completed requests, and close if ended."""
         session = self.session
         if session.outgoing:
             self._send()
@@ -230,7 +230,7 @@ class Connection(asyncio.BufferedProtocol):
 
 
 def _reset(transport: asyncio.Transport) -> None:
-    """Close without sending the rest: a write must not arrive after it was given up."""
+    """Close and discard unsent data: an abandoned write must not reach the target later."""
     sock = transport.get_extra_info("socket")
     if sock is not None and sock.fileno() >= 0:
         try:
@@ -248,7 +248,7 @@ async def connected(
     on_end: Ended | None = None,
     connect_s: float = 3.0,
 ) -> Connection:
-    """A connection whose login is over. Raises `LoginRefused` or `SessionBroken`."""
+    """Connect and log in. Raises `LoginRefused` or `SessionBroken`."""
     loop = asyncio.get_running_loop()
     local = (portal.local_host, 0) if portal.local_host else None
     try:
@@ -260,12 +260,12 @@ async def connected(
                 local_addr=local,
             )
     except (OSError, TimeoutError) as error:
-        reason = str(error) or f"no answer within {connect_s:g} s"
+        reason = str(error) or f"no response within {connect_s:g} s"
         raise SessionBroken(f"{portal.host}:{portal.port}: {reason}") from None
     try:
         await connection.ready()
     except BaseException:
-        connection.abort("nobody waits for the login any more")
+        connection.abort("the login was abandoned")
         await asyncio.shield(connection._closed)
         raise
     return connection

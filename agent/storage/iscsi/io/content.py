@@ -1,4 +1,4 @@
-"""Reads what a disk holds before anybody has mounted it, and makes a volume there."""
+"""Probing and formatting of an unmounted disk."""
 
 import uuid
 
@@ -13,7 +13,7 @@ from protocol.names import Epoch
 
 
 async def content_of(device: BlockDevice) -> Content:
-    """Raises nothing: what cannot be read is unknown."""
+    """Read and classify a disk. A disk that cannot be read is reported as unknown."""
     blocks = blocks_of(device)
     if unfit := why_unfit(device.block_bytes, blocks):
         return Content(DiskContent.FOREIGN, reason=unfit)
@@ -26,9 +26,9 @@ async def content_of(device: BlockDevice) -> Content:
 
 
 async def format_disk(device: BlockDevice, label: str, epoch: Epoch, force: bool) -> None:
-    """An empty volume. Nothing is done if that one is there: its answer was lost.
+    """Create an empty volume. Idempotent: an existing volume with this label is kept.
 
-    Raises `VolumeError` if the disk stays as it is, `DiskError` if it failed on the way.
+    Raises `VolumeError` if the disk is unchanged, or `DiskError` if formatting failed partway.
     """
     content = await content_of(device)
     if content.is_ours and content.label == label:

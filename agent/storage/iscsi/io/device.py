@@ -1,4 +1,4 @@
-"""One disk over all its paths: reads, writes and reservations, repeated where that is safe."""
+"""One multipath disk: reads, writes and reservations, retried where that is safe."""
 
 import asyncio
 from collections.abc import Sequence
@@ -21,18 +21,18 @@ if TYPE_CHECKING:
 REPEATS_MAX = 50
 BUSY_FIRST_S, BUSY_MAX_S = 0.01, 0.5
 PIECE_BYTES = 4 << 20
-"""A longer transfer is several commands, which go side by side."""
+"""Longer transfers are split into several commands. Those of a read run concurrently."""
 
 
 class Unanswered(Exception):
-    """The session ended before the command was answered."""
+    """The session ended before the command completed."""
 
     def __init__(self, path: int) -> None:
         self.path = path
 
 
 class IscsiLun:
-    """A disk as `agent.storage.iscsi.io.lun.Lun` wants it."""
+    """The iSCSI implementation of `agent.storage.iscsi.io.lun.Lun`."""
 
     def __init__(self, pool: "IscsiLuns", unit: commands.Unit) -> None:
         self.disk = DiskId(unit.naa)
@@ -46,17 +46,17 @@ class IscsiLun:
         if unit.transfer_blocks_max:
             self._piece_blocks = min(self._piece_blocks, unit.transfer_blocks_max)
         self._fields: dict[int, int] = {}
-        """The disk's number as it stands in headers, for each path over which it was seen."""
+        """The encoded LUN field for each path on which the disk was discovered."""
 
         self._fit: tuple[int, ...] = ()
         self._let_go = False
         self._era = 0
-        """Grows when the disk is let go: what began before ends then, whatever comes after."""
+        """Incremented by `stop_using`. Commands started earlier fail, even if a new key follows."""
 
         self._under_way: dict[Task, int] = {}
         self._enrolling = asyncio.Lock()
 
-    # ---- what it is, and how it stands
+    # ---- state
 
     @property
     def paths(self) -> int:
@@ -91,9 +91,9 @@ class IscsiLun:
         self.registration.let_go()
         self._let_go = True
         self._era += 1
-        # The buffers are their owners' again, so nothing of them may be sent any more.
+        # The callers get their buffers back, so the sessions must stop sending from them.
         for path in set(self._under_way.values()):
-            self._pool.cut(path, "the disk was let go")
+            self._pool.cut(path, "this node stopped using the disk")
         self._pool.changed()
 
     def admit(self, registrations: int) -> None:
@@ -114,7 +114,7 @@ class IscsiLun:
             for at, count in self._parts(blocks)
         ]
         for result in await asyncio.gather(*parts, return_exceptions=True):
-            if result is not None:  # all have ended: nothing is read into the buffer any more
+            if result is not None:  # all parts have ended, so nothing writes to the buffer now
                 raise result
 
     async def write(
@@ -146,8 +146,8 @@ class IscsiLun:
         blocks, rest = divmod(length, self.block_bytes)
         if rest or not blocks or lba < 0 or lba + blocks > self.blocks:
             raise OutOfRange(
-                f"{length} bytes at block {lba} are not whole blocks of {self.block_bytes} bytes"
-                f" within the disk's {self.blocks}"
+                f"{length} bytes at block {lba} are not whole {self.block_bytes}-byte blocks "
+                f"within the disk's {self.blocks} blocks"
             )
         return blocks
 
@@ -158,11 +158,11 @@ class IscsiLun:
     async def _transfer(
         self, cdb: bytes, target: memoryview, pieces: tuple[memoryview, ...], writes: bool
     ) -> None:
-        """Once for certain: over whichever path, until an answer says how it ended."""
+        """Run a data command, retrying on any usable path until its outcome is known."""
         era = self._era
         for repeat in range(REPEATS_MAX):
             if era != self._era:
-                raise PathLost("the key was given up while the command was under way")
+                raise PathLost("the key was given up while the command was in flight")
             path = self._choose(writes)
             if path is None:
                 path = await self._pool.path_for(lambda: self._choose(writes), self._why_not)
@@ -177,14 +177,15 @@ class IscsiLun:
                 continue
             if found.verdict is Verdict.FINE:
                 if task.got_bytes != len(target):
-                    raise MediumError(f"{task.got_bytes} bytes came where {len(target)} were asked")
+                    raise MediumError(f"received {task.got_bytes} bytes, expected {len(target)}")
                 return
             if found.is_attention and path not in self.registration.numbers:
-                continue  # of a former key: this path is not yet registered under the present one
+                # it concerns a former key: this path is not yet registered with the current one
+                continue
             self._raise_unless_again(found)
             if found.verdict is Verdict.LATER:
                 await asyncio.sleep(min(BUSY_MAX_S, BUSY_FIRST_S * 2 ** min(repeat, 8)))
-        raise PathLost(f"{REPEATS_MAX} tries of one command came to nothing")
+        raise PathLost(f"a command did not succeed in {REPEATS_MAX} attempts")
 
     def _raise_unless_again(self, found: Ending) -> None:
         if found.verdict is Verdict.PREEMPTED:
@@ -196,12 +197,12 @@ class IscsiLun:
             raise found.error
 
     def _choose(self, writes: bool) -> int | None:
-        """A path, or None if one may come. Raises where waiting is in vain."""
+        """Return a usable path, or None if one may still come up. Raise if none can."""
         registration = self.registration
         if registration.lost:
             raise Conflict(registration.lost)
         if self._let_go:
-            raise PathLost("the disk was let go")
+            raise PathLost("this node stopped using the disk")
         if not writes:
             return self._pool.paths.for_read(self._fit)
         if self._pool.unguarded and not registration.key:
@@ -216,7 +217,7 @@ class IscsiLun:
         return f"no path to disk {self.disk} is up: {self._pool.why_down}"
 
     async def _execute(self, path: int, task: Task) -> Ending:
-        """Over this path, once. Raises `Unanswered`."""
+        """Send the command once on this path. Raises `Unanswered`."""
         connection = self._pool.connection(path)
         if connection is None:
             raise Unanswered(path)
@@ -224,7 +225,7 @@ class IscsiLun:
         try:
             answered = await connection.execute(task)
         except asyncio.CancelledError:
-            # Who asked gets its buffers back, so the session may not touch them any more.
+            # The caller gets its buffers back, so the session must stop using them.
             if task.waiter.cancelled():
                 connection.abort("a command was cancelled")
             raise
@@ -266,8 +267,10 @@ class IscsiLun:
     async def _change(
         self, request: tuple[bytes, bytes], victim: RegistrationKey | None = None
     ) -> None:
-        """A PERSISTENT RESERVE OUT under the own key; each of them may be repeated. A conflict
-        means that the own key is gone, that there is no `victim` any more, or another's hold.
+        """Run an idempotent PERSISTENT RESERVE OUT with this node's key.
+
+        A conflict means that the key is gone, that `victim` is already gone, or that another node
+        holds the reservation.
         """
         registered = self.registration.numbers
 
@@ -288,13 +291,13 @@ class IscsiLun:
             keys = await self.keys()
             mine = _key(self.registration.key)
             if mine not in keys:
-                self._lose("its key is not among those that the disk knows any more")
+                self._lose("the node's key is no longer registered with the disk")
                 raise Conflict(self.registration.lost)
             if victim is not None and victim not in keys:
                 return
             if victim is None:
-                raise MediumError(f"somebody else holds the reservation of disk {self.disk}")
-        raise PathLost("a change of the reservation was not answered, however often it was asked")
+                raise MediumError(f"another initiator holds the reservation of disk {self.disk}")
+        raise PathLost("a reservation command did not complete despite retries")
 
     async def _keys(self, path: int) -> tuple[int, ...]:
         data = await self._ask(path, commands.READ_KEYS, commands.KEYS_BYTES)
@@ -308,9 +311,9 @@ class IscsiLun:
         try:
             task, found = await self._asked(path, cdb, target, b"")
         except Unanswered:
-            raise PathLost("the session ended before the disk answered") from None
+            raise PathLost("the session ended before the disk responded") from None
         if found.verdict is not Verdict.FINE:
-            raise found.error or MediumError("the disk does not answer the question")
+            raise found.error or MediumError("the disk did not answer the query")
         return bytes(target[: task.got_bytes])
 
     async def _command(self, path: int, cdb: bytes, target: Buffer, out: Buffer) -> Ending:
@@ -319,7 +322,7 @@ class IscsiLun:
     async def _asked(
         self, path: int, cdb: bytes, target: Buffer, out: Buffer
     ) -> tuple[Task, Ending]:
-        """One command over this path; what is only news of the past is passed over."""
+        """Run one command on this path, retrying after unit attentions and busy responses."""
         for _ in range(REPEATS_MAX):
             pieces = pieces_of([out]) if len(out) else ()
             task = Task(self._fields[path], cdb, memoryview(target), pieces)
@@ -337,12 +340,12 @@ class IscsiLun:
         return tuple(path for path in self._fields if path in up)
 
     def seen(self, path: int, lun: int) -> None:
-        """The path is up, and the disk has this number there."""
+        """Record that the disk was discovered as `lun` on this path."""
         self._fields[path] = lun_field(lun)
         self._fit = tuple(sorted(self._fields))
 
     async def enrol(self, path: int, connection: Connection) -> None:
-        """Register this path, and see whether the key is still there."""
+        """Register this path, and detect whether the key has been preempted."""
         async with self._enrolling:
             registration = self.registration
             if not registration.key or registration.lost:
@@ -379,7 +382,7 @@ class IscsiLun:
         try:
             data = await self._ask(path, commands.READ_CAPABILITIES, 255)
         except MediumError:
-            return False  # it does not know the question
+            return False  # REPORT CAPABILITIES is not supported
         return commands.can_persist(data)
 
     def _lose(self, reason: str) -> None:

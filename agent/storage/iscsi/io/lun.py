@@ -1,6 +1,4 @@
-"""What the volumes of a node need of one disk and of all of them, whoever speaks to it: iSCSI over
-several paths, or a dictionary in a test.
-"""
+"""The interfaces through which volumes use disks, implemented by multipath iSCSI and by tests."""
 
 from collections.abc import Callable, Mapping
 from typing import Protocol
@@ -10,10 +8,10 @@ from protocol.disks import DiskId, RegistrationKey
 
 
 class Lun(BlockDevice, Protocol):
-    """One disk over all its paths. Everything raises a `DiskError`.
+    """One disk across all its paths. Every I/O method may raise `DiskError`.
 
-    I/O goes only through paths whose registration is among the first `admitted` ones. It is told by
-    `Conflict` that the key was taken away; a key that was given up fails with `PathLost`, at once.
+    Writes use only paths whose registration has been admitted. `Conflict` means that the key was
+    preempted. After the node itself gives up the key, I/O fails at once with `PathLost`.
     """
 
     @property
@@ -24,40 +22,41 @@ class Lun(BlockDevice, Protocol):
     def paths(self) -> int: ...
     @property
     def paths_up(self) -> int:
-        """Over which commands go, whether registered or not."""
+        """The number of paths that carry commands, registered or not."""
 
     @property
     def key(self) -> RegistrationKey:
-        """Under which every path that is up is registered; none if one is not yet."""
+        """The key, once it is registered on every path that is up; `NO_KEY` until then."""
 
     @property
     def registrations(self) -> int:
-        """How many were made in this life; it only grows."""
+        """The number of registrations made by this incarnation. It never decreases."""
 
     @property
     def is_usable(self) -> bool:
-        """Whether guests' I/O may go: a path is up, registered and admitted."""
+        """Whether guest I/O is possible: a path is up, registered and admitted."""
 
     @property
     def reason(self) -> str:
-        """Why something is not as it ought to be."""
+        """The current problem with the disk; empty if there is none."""
 
     def use(self, key: RegistrationKey) -> None:
-        """Register it on every path, also on those that come later."""
+        """Register `key` on every path, including paths that come up later."""
 
     def let_go(self) -> None:
-        """No key any more: what is under way ends with `PathLost`, at once."""
+        """Give up the key. In-flight I/O fails at once with `PathLost`."""
 
     def admit(self, registrations: int) -> None: ...
 
     async def keys(self) -> tuple[RegistrationKey, ...]: ...
     async def holder(self) -> RegistrationKey | None: ...
     async def reserve(self) -> None:
-        """Write exclusive, registrants only, under the present key."""
+        """Reserve the disk with the current key, as Write Exclusive, Registrants Only."""
 
     async def preempt(self, key: RegistrationKey, abort: bool) -> None:
-        """`abort`: answered when every earlier command of its nexuses has ended. That there is no
-        such key is no error.
+        """Remove `key`. A key that is not registered is not an error.
+
+        With `abort`, return only after all earlier commands of its nexuses have ended.
         """
 
     async def clear(self) -> None:
@@ -72,18 +71,23 @@ class Luns(Protocol):
 
     @property
     def why_down(self) -> str:
-        """What the paths that are down say of it; empty if all are up."""
+        """Why paths are down; empty if all are up."""
 
     def watch(
         self,
         changed: Callable[[], None],
         conflicted: Callable[[DiskId, RegistrationKey, str], None],
     ) -> None:
-        """`changed`: something of some disk is otherwise. `conflicted`: the target refused the key,
-        in whatever command that was seen.
+        """Set the callbacks.
+
+        `on_change` is called when any disk's state changes, and `on_conflict` when the target
+        rejects a key in any command.
         """
 
     async def start(self) -> None:
-        """Connect, and keep connecting; returns at once when nothing answers."""
+        """Connect, and keep reconnecting in the background.
+
+        Do not wait for a target that is down.
+        """
 
     async def close(self) -> None: ...

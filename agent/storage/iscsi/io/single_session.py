@@ -1,4 +1,4 @@
-"""A disk over one session of its own, apart from those that carry the node's I/O."""
+"""Access to a disk over a dedicated session, separate from the node's data sessions."""
 
 from collections.abc import AsyncGenerator, Callable
 from dataclasses import dataclass
@@ -19,19 +19,22 @@ T = TypeVar("T")
 
 
 def unwatched(ask: Ask, seconds: float) -> None:
-    """Nobody wants to know how long a command took."""
+    """Ignore a command's duration."""
 
 
 @dataclass(frozen=True, slots=True)
 class LoneDisk:
-    """A login over one of the portals, and what the disk is called there."""
+    """A disk addressed by its LUN on one connection."""
 
     connection: Connection
     lun: int
     block_bytes: int
 
     async def carry_out(self, talk: Talk[T], took: Callable[[Ask, float], None] = unwatched) -> T:
-        """Each command of the talk, and the answer back into it. Raises `SessionBroken`."""
+        """Run an exchange, passing each command's duration to `on_timing`.
+
+        Raises `SessionBroken` if the session ends.
+        """
         try:
             ask = next(talk)
             while True:
@@ -51,14 +54,14 @@ class LoneDisk:
         return task
 
     async def data(self, cdb: bytes, most: int) -> bytes:
-        """What the disk answers to a question; nothing where a reservation is in the way."""
+        """Run a query and return its data, which is empty on a reservation conflict."""
         return await self.carry_out(asked(Ask(cdb, b"", most))) or b""
 
 
 async def disks_behind(
     connection: Connection,
 ) -> AsyncGenerator[tuple[LoneDisk, commands.Unit], None]:
-    """All disks that the target shows. What they have to tell a new session is heard here."""
+    """Yield every disk of the target. This also clears a new session's unit attentions."""
     target = LoneDisk(connection, lun_field(0), 0)
     try:
         numbers = read_luns(await target.data(commands.REPORT_LUNS, commands.ANSWER_BYTES))
@@ -72,7 +75,7 @@ async def disks_behind(
 
 
 async def _unit(disk: LoneDisk) -> commands.Unit | None:
-    """One broken unit does not hide the others."""
+    """Identify a unit. Return None if it is no disk or fails, so that others are still listed."""
     try:
         inquiry = await disk.data(commands.INQUIRE, 255)
         if not commands.is_disk(inquiry):

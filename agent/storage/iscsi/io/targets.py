@@ -1,4 +1,4 @@
-"""All disks of a node: a session to each portal of the target, kept alive, and what lies behind."""
+"""A node's iSCSI disks: one self-healing session per portal, and LUN discovery."""
 
 import asyncio
 import os
@@ -25,10 +25,10 @@ from protocol.scsi.capacity import read_luns
 from protocol.scsi.errors import BadResponse
 
 NO_PATH_S = 3.0
-"""So long a command waits for a path before it fails with `PathLost`."""
+"""How long a command waits for a path before it fails with `PathLost`."""
 
 SETTLE_S = 10.0
-"""So long a write waits for the end of the session over which it was sent before."""
+"""How long a write waits for its previous session to end before it can be retried."""
 
 FIRST_LOOK_S = 2.0
 ASKED_REPEATS = 10
@@ -39,7 +39,7 @@ Conflicted = Callable[[DiskId, RegistrationKey, str], None]
 
 @dataclass(frozen=True, slots=True)
 class Account:
-    """Who this node is for the target."""
+    """The initiator name, target name and credentials that this node logs in with."""
 
     initiator: str
     target: str
@@ -48,18 +48,18 @@ class Account:
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """How the sessions are to be."""
+    """Session parameters and timeouts."""
 
     wishes: Wishes = field(default_factory=Wishes)
     patience: Patience = field(default_factory=Patience)
     no_path_s: float = NO_PATH_S
     settle_s: float = SETTLE_S
     unguarded: bool = False
-    """Writes go without a registration, until a key is used: for disks outside of a cluster."""
+    """Allow writes without a registration until a key is set. For disks outside a cluster."""
 
 
 class IscsiLuns:
-    """All disks as `agent.storage.iscsi.io.lun.Luns` wants them."""
+    """The iSCSI implementation of `agent.storage.iscsi.io.lun.Luns`."""
 
     def __init__(
         self, portals: Sequence[Portal], account: Account, settings: Settings | None = None
@@ -68,8 +68,10 @@ class IscsiLuns:
         self._portals = tuple(portals)
         self._account = account
         self._life = os.urandom(3)
-        """Part of each ISID: a path keeps its own as long as the node's life lasts. The next life
-        has others, so what the target still knows of the last one is not in its way.
+        """Part of each ISID.
+
+        A path keeps its ISID for the whole incarnation. The next incarnation uses new ones, so
+        state left at the target does not affect it.
         """
 
         self.unguarded = self._settings.unguarded
@@ -94,7 +96,7 @@ class IscsiLuns:
         self._on_change, self._on_conflict = changed, conflicted
 
     async def start(self) -> None:
-        """Returns when each portal was tried once, or soon after."""
+        """Connect. Return once each portal has been tried, or after `FIRST_CONNECT_WAIT_S`."""
         tries = self._begin_tries()
         self._begin(self._keep())
         if tries:
@@ -104,14 +106,14 @@ class IscsiLuns:
         return [self._begin(self._try(path)) for path in self._taken()]
 
     def _taken(self) -> list[int]:
-        """The paths that are due; nobody else tries them now."""
+        """Mark the paths that are due as connecting, and return them."""
         due = self.paths.due(boottime())
         for path in due:
             self.paths.try_now(path)
         return due
 
     async def close(self) -> None:
-        """Log out where that is possible."""
+        """Stop reconnecting, and log out where possible."""
         self._is_closing = True
         tasks = list(self._tasks)
         for task in tasks:
@@ -120,7 +122,7 @@ class IscsiLuns:
         leaving = [connection.leave() for connection in self._connections.values()]
         await asyncio.gather(*leaving)
 
-    # ---- what the disks use
+    # ---- used by `IscsiLun`
 
     def connection(self, path: int) -> Connection | None:
         return self._connections.get(path)
@@ -136,7 +138,7 @@ class IscsiLuns:
         self.changed()
 
     def cut(self, path: int, reason: str) -> None:
-        """End the path's session at once; it is rebuilt."""
+        """Abort the path's session. It reconnects automatically."""
         connection = self._connections.get(path)
         if connection is not None:
             connection.abort(reason)
@@ -147,7 +149,7 @@ class IscsiLuns:
             self._begin(lun.enrol(path, connection))
 
     async def path_for(self, choose: Callable[[], int | None], why: Callable[[], str]) -> int:
-        """What `choose` finds, at once or when something changes. Raises `PathLost`."""
+        """Wait until `choose` returns a path. Raises `PathLost` on timeout."""
         found: int | None = None
 
         def chosen() -> bool:
@@ -161,13 +163,13 @@ class IscsiLuns:
         return found
 
     async def settled(self, path: int) -> None:
-        """Wait until nothing that was sent over this path's former session can arrive any more."""
+        """Wait until no command of this path's previous session can still be executed."""
         settings = self._settings
         timeout_s = settings.settle_s if self.paths.up else settings.no_path_s
         if not await self._until(lambda: path not in self.paths.unsettled, timeout_s):
             raise PathLost(
-                "the session over which the write went may still be alive at the target, and no"
-                " portal of its group lets this node end it"
+                "the session that carried the write may still be alive at the target, and it "
+                "cannot be ended through any portal of its group"
             )
 
     async def _until(self, holds: Callable[[], bool], timeout_s: float) -> bool:
@@ -181,7 +183,7 @@ class IscsiLuns:
             await asyncio.wait([self._news], timeout=left_s)
         return True
 
-    # ---- keeping the paths
+    # ---- path maintenance
 
     def _begin(self, work: Coroutine[Any, Any, None]) -> "asyncio.Task[None]":
         task = asyncio.get_running_loop().create_task(work)
@@ -190,7 +192,7 @@ class IscsiLuns:
         return task
 
     async def _keep(self) -> None:
-        """Try what is due, again and again."""
+        """Reconnect and settle failed paths, until cancelled."""
         while True:
             self._begin_tries()
             pair = self.paths.settling()
@@ -224,7 +226,7 @@ class IscsiLuns:
             return
         try:
             self._connections[path] = connection
-            self.paths.unsettled.discard(path)  # this login took the place of the old session
+            self.paths.unsettled.discard(path)  # this login replaced the old session
             await self._look(path, connection)
             for lun in list(self._luns.values()):
                 await lun.enrol(path, connection)
@@ -234,13 +236,13 @@ class IscsiLuns:
             self.paths.came_up(path, connection.session.portal_group)
             for lun in self._luns.values():
                 if path not in lun.registration.numbers:
-                    self.enrol(lun, path)  # a key came while this path was coming up
+                    self.enrol(lun, path)  # a key was set while this path was coming up
         elif self._connections.pop(path, None) is connection:
             self.paths.lost(path, connection.session.ended, boottime())
         self.changed()
 
     def _ended(self, path: int) -> None:
-        """The session of a path is over, or the try to make one."""
+        """Handle the end of a path's session or connection attempt."""
         connection = self._connections.pop(path, None)
         if connection is None or self._is_closing:
             return
@@ -248,7 +250,7 @@ class IscsiLuns:
         self.changed()
 
     async def _settle(self, path: int, over: int) -> None:
-        """Take the place of a broken path's session through another portal, and leave again."""
+        """End a failed path's session by reinstating it through another portal and logging out."""
         identity = replace(self._identity(path), wishes=Wishes())
         try:
             connection = await connected(self._portals[over], identity, self._settings.patience)
@@ -259,10 +261,10 @@ class IscsiLuns:
         await connection.leave()
         self.changed()
 
-    # ---- what lies behind
+    # ---- discovery
 
     async def _look(self, path: int, connection: Connection) -> None:
-        """Ask which disks there are and who they are."""
+        """List and identify the disks on a path."""
         try:
             numbers = read_luns(
                 await self._asked(connection, 0, commands.REPORT_LUNS, commands.ANSWER_BYTES)
@@ -291,7 +293,7 @@ class IscsiLuns:
                 limits = b""  # the page is optional
             return commands.unit(inquiry, ids, limits, capacity)
         except MediumError:
-            return None  # one broken unit does not hide the others
+            return None  # a failed unit must not hide the others
 
     async def _asked(self, connection: Connection, number: int, cdb: bytes, most: int) -> bytes:
         target = bytearray(most)
@@ -305,4 +307,4 @@ class IscsiLuns:
                 return bytes(target[: task.got_bytes])
             if found.verdict is Verdict.FAILED:
                 break
-        raise MediumError(found.error.message if found and found.error else "no answer")
+        raise MediumError(found.error.message if found and found.error else "no response")

@@ -1,16 +1,17 @@
-"""What a guest has read and written on its disk, for whoever judges that from outside.
+"""A log of a guest's disk reads and writes, for external consistency checks.
 
-The worker alone writes it, at the end of the ring's memory, when it brings an answer to its guest.
+It lies at the end of the ring's memory. Only the worker writes it, when it delivers a completion to
+the guest.
 
 ```text
-byte   0  how many entries there ever were: the newest 8192 are still there
-       8  bytes of a block, as the guest has blocks
+byte   0  total number of entries written; the newest 8192 are retained
+       8  the guest's block size in bytes
       16  the entries, 40 bytes each, native byte order
-          word 0  block   counted from the disk's first one
-               1  deed    what was asked for
-               2  value   the XXH64 of what was written, or found
-               3  began   by the node's clock, ns: before anybody knew of it
-               4  ended   by the node's clock, ns: after the answer
+          word 0  block      block number on the disk
+               1  operation  the request type
+               2  value      XXH64 of the data written or read
+               3  began      node clock, ns, before the request was submitted
+               4  ended      node clock, ns, after it completed
 ```
 """
 
@@ -31,7 +32,7 @@ LOG_BYTES = _HEAD_BYTES + PLACES * _ENTRY.size
 
 @dataclass(frozen=True, slots=True)
 class Access:
-    """A block that was read or written; without `ended_ns` its guest was never answered."""
+    """A read or write of one block. `ended_ns` is None if the guest never saw it complete."""
 
     block: int
     deed: Deed
@@ -41,7 +42,7 @@ class Access:
 
 
 class AccessLog:
-    """Either side's view of it."""
+    """A view of the log, for the writer or a reader."""
 
     def __init__(self, memory: memoryview) -> None:
         self._bytes = memory
@@ -49,13 +50,13 @@ class AccessLog:
 
     @property
     def count(self) -> int:
-        """How many entries there ever were."""
+        """The total number of entries ever written."""
         return self._head[_COUNT]
 
     def blocks(
         self, deed: Deed, offset: int, data: memoryview, began_ns: int, ended_ns: int | None = None
     ) -> Iterator[Access]:
-        """A request to the disk, block by block. One that moved no data has none."""
+        """Split a disk request into one access per block. A request without data yields none."""
         size = self._head[_BLOCK_BYTES]
         if deed is Deed.FLUSH or not size:
             return
@@ -64,22 +65,22 @@ class AccessLog:
             yield Access((offset + at) // size, deed, value, began_ns, ended_ns)
 
     def since(self, seen: int) -> tuple[int, list[Access]]:
-        """Those after the first `seen`, in their order; before them how many are lost."""
+        """Return the number of lost entries after the first `seen`, and the rest in order."""
         count = self.count
         first = max(seen, count - PLACES)
         found = [_ENTRY.unpack_from(self._bytes, _place(number)) for number in range(first, count)]
-        # While these were read, others may have been written over them.
+        # The writer may have overwritten some entries while they were being read.
         lost = min(max(0, self.count - PLACES - first), len(found))
         left = [Access(block, Deed(deed), *rest) for block, deed, *rest in found[lost:]]
         return first + lost - seen, left
 
-    # ---- the worker's side
+    # ---- worker side
 
     def begin(self, block_bytes: int) -> None:
         self._head[_BLOCK_BYTES] = block_bytes
 
     def write(self, accesses: Iterable[Access]) -> None:
-        """What was answered."""
+        """Append completed accesses."""
         count = self.count
         for one in accesses:
             row = (one.block, one.deed, one.value, one.began_ns, one.ended_ns)

@@ -1,4 +1,4 @@
-"""The virtual disk as hardware: in the worker, between the guest's queue and the agent's ring."""
+"""The virtual disk device in the worker, between the guest's queue and the agent's ring."""
 
 import os
 
@@ -10,7 +10,7 @@ from protocol.names import Epoch
 
 
 class DiskDevice:
-    """Hands over what the guest asked for, and brings answers into the VM's pages."""
+    """Submits the guest's requests to the ring and copies completions into VM memory."""
 
     def __init__(
         self, queue: DiskQueue, ring: Ring, asked_fd: int, disk_bytes: int, block_bytes: int
@@ -22,8 +22,9 @@ class DiskDevice:
         self._disk_bytes = disk_bytes
 
     def settle(self) -> bool:
-        """Bring answers in; whether that left nothing unanswered. The guest need not run for it:
-        it does not see them before its next step.
+        """Deliver completions, and return True if that emptied the ring.
+
+        The guest may be paused: it sees the results at its next step.
         """
         settled = 0
         for slot in range(SLOTS):
@@ -38,7 +39,7 @@ class DiskDevice:
         return settled > 0 and self._ring.unanswered == 0
 
     def begin(self, epoch: Epoch) -> None:
-        """Hand over what has not been; only while the guest may run."""
+        """Submit the guest's new requests. Call this only while the guest may run."""
         begun = False
         for request in self._queue.asked():
             slot, deed, length_bytes = request.slot, request.deed, request.length_bytes

@@ -1,4 +1,4 @@
-"""What the edge needs of virtual disks: to open them, and a loop on which they live."""
+"""Interfaces through which the agent opens virtual disks and runs their I/O."""
 
 import asyncio
 from collections.abc import Coroutine, Sequence
@@ -10,10 +10,10 @@ Done = TypeVar("Done")
 
 
 class VirtualDisk(Protocol):
-    """An open VHD. A write with `fua` and `flush` return when the bytes are on stable storage.
+    """An open VHD. `flush`, and `write` with `fua`, return once the data is on stable storage.
 
-    A call that is cancelled ends only when nothing of it can reach the disk any more. What fails
-    may be tried again: the same bytes at the same place.
+    A cancelled call returns only when none of its I/O can still reach the disk. A failed call may
+    be retried with the same data and offset.
     """
 
     @property
@@ -31,8 +31,9 @@ class VirtualDisk(Protocol):
 
 
 class VhdFolder(Protocol):
-    """The volumes of a cluster, as far as VMs use them. All raise ClusterError. A path is from the
-    volume's root on, with or without a slash before it.
+    """The volume operations that VMs need. All methods may raise `ClusterError`.
+
+    Paths are relative to the volume's root; a leading slash is optional.
     """
 
     async def open_vhd(
@@ -40,24 +41,24 @@ class VhdFolder(Protocol):
     ) -> VirtualDisk: ...
 
     async def make_vhd(self, volume: VolumeName, path: str, size_bytes: int) -> None:
-        """A new disk of zeros, in a new folder if need be; one of that size that is there stays."""
+        """Create a zeroed VHD and any missing folders. An existing VHD of that size is kept."""
         ...
 
     async def read_text(self, volume: VolumeName, path: str) -> str | None:
-        """None if there is no such file."""
+        """Return the file's text, or None if it does not exist."""
         ...
 
     async def write_text(self, volume: VolumeName, path: str, text: str) -> None:
-        """All of it or, if that fails, what was there before."""
+        """Replace the file's content atomically."""
         ...
 
     async def remove_folder(self, volume: VolumeName, path: str) -> None:
-        """With the files in it; that there is none is no error."""
+        """Remove a folder and its files. A missing folder is not an error."""
         ...
 
 
 class DiskThread(Protocol):
-    """The loop on which all disk I/O of the node runs, beside the agent's own."""
+    """The event loop that runs all of the node's disk I/O, separate from the agent's loop."""
 
     @property
     def loop(self) -> asyncio.AbstractEventLoop: ...

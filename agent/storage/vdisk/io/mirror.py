@@ -1,8 +1,8 @@
-"""A virtual disk that can be moved while a guest uses it: one place, or for a while two.
+"""A virtual disk that can be mirrored to a new location while the guest uses it.
 
-While there are two, a write is answered once both have it, and the old one is read and copied piece
-by piece. A piece that is being copied and a guest's write to it never cross. Nothing here decides
-which place counts: `leave` and `switch` say so.
+While mirrored, a write completes once both replicas have it, and the source is copied to the
+destination chunk by chunk. A chunk copy and a guest write to the same range never overlap. The
+caller decides the outcome, with `abort_mirror` or `switch`.
 """
 
 import asyncio
@@ -14,9 +14,9 @@ from protocol.errors import ClusterError
 
 PIECE_BYTES = 1 << 20
 LATE_S = 5.0
-"""The new place that has not answered for so long is in trouble."""
+"""A destination that has not responded for this long is reported as failing."""
 
-LATE = f"the new place has not answered for {LATE_S:g} s"
+LATE = f"the destination has not responded for {LATE_S:g} s"
 AGAIN_S = 0.5
 NOTHING = bytes(PIECE_BYTES)
 
@@ -29,7 +29,7 @@ def _meet(one: range, other: range) -> bool:
 
 
 async def _cut(legs: Sequence[asyncio.Task[None]]) -> None:
-    """When this returns nothing of them reaches a disk any more."""
+    """Cancel the tasks, and wait until none of their I/O can reach a disk."""
     left = {leg for leg in legs if not leg.done()}
     for leg in left:
         leg.cancel()
@@ -38,13 +38,13 @@ async def _cut(legs: Sequence[asyncio.Task[None]]) -> None:
 
 
 class _Place:
-    """One place of the disk, and what is under way there."""
+    """One replica of the disk and its in-flight I/O."""
 
     def __init__(self, disk: VirtualDisk) -> None:
         self.disk = disk
         self.is_left = False
         self.plain = 0
-        """What is under way here from times when there was no other place."""
+        """Number of in-flight requests that started while the disk was not mirrored."""
 
         self._legs: set[asyncio.Task[None]] = set()
 
@@ -57,10 +57,10 @@ class _Place:
     def _ended(self, leg: asyncio.Task[None]) -> None:
         self._legs.discard(leg)
         if not leg.cancelled():
-            leg.exception()  # whoever waits for it has it; here it is only not forgotten
+            leg.exception()  # mark it as retrieved; the waiter handles it
 
     async def end(self) -> None:
-        """Nothing of it reaches this place any more."""
+        """Cancel this replica's tasks and wait for them to end."""
         for leg in self._legs:
             leg.cancel()
         if self._legs:
@@ -68,7 +68,7 @@ class _Place:
 
 
 class MirroredDisk:
-    """A `VirtualDisk` all the time. It belongs to the loop of the disks."""
+    """A `VirtualDisk` with an optional mirror. Use it only on the disk loop."""
 
     def __init__(self, disk: VirtualDisk) -> None:
         self.size_bytes = disk.size_bytes
@@ -76,14 +76,14 @@ class MirroredDisk:
         self._mirror: _Place | None = None
         self._trouble: Trouble | None = None
         self._writing: list[range] = []
-        """Which bytes are being written for the guest."""
+        """Byte ranges of the guest's in-flight writes."""
 
         self._copying = range(0)
-        """Which bytes are being copied."""
+        """The byte range being copied."""
 
         self._news: set[asyncio.Future[None]] = set()
 
-    # ---- the disk, as the guest has it
+    # ---- guest I/O
 
     async def read_into(self, offset: int, into: memoryview) -> None:
         while True:
@@ -99,7 +99,10 @@ class MirroredDisk:
                 return await leg
 
     async def write(self, offset: int, buffers: Sequence[memoryview], fua: bool = False) -> None:
-        """Writes to the same bytes follow each other, or the two places could differ for ever."""
+        """Write to all replicas.
+
+        Overlapping writes are serialised, or the replicas could diverge.
+        """
         here = range(offset, offset + sum(memoryview(buffer).nbytes for buffer in buffers))
         while _meet(here, self._copying) or any(_meet(here, other) for other in self._writing):
             await self._changed()
@@ -114,29 +117,29 @@ class MirroredDisk:
         await self._everywhere(lambda disk: disk.flush())
 
     async def close(self) -> None:
-        """Whoever used it has ended; a mirror that there still is was left before."""
+        """Close the disk. All users must have stopped, and any mirror must have been aborted."""
         await self._main.end()
         await self._main.disk.close()
 
-    # ---- two places
+    # ---- mirroring
 
     def mirror(self, disk: VirtualDisk, trouble: Trouble) -> None:
-        """Writes go to `disk`, too; `trouble` hears why it does not take one."""
-        assert self._mirror is None, "a disk has two places at most"
+        """Start mirroring writes to `disk`. `on_error` is called when it fails or stalls."""
+        assert self._mirror is None, "the disk is already mirrored"
         self._mirror, self._trouble = _Place(disk), trouble
 
     def is_mirrored_in(self, disk: VirtualDisk) -> bool:
         return self._mirror is not None and self._mirror.disk is disk
 
     async def leave(self) -> None:
-        """The new place does not count: whoever waits for it waits no more."""
+        """Drop the destination and release requests that are waiting for it."""
         if self._mirror is not None:
             place, self._mirror = self._mirror, None
             await self._left(place)
 
     async def switch(self) -> None:
-        """The new place is the disk."""
-        assert self._mirror is not None, "only what was mirrored can be switched"
+        """Make the destination the only replica and close the source."""
+        assert self._mirror is not None, "cannot switch a disk that is not mirrored"
         place, self._main, self._mirror = self._main, self._mirror, None
         await self._left(place)
 
@@ -149,8 +152,10 @@ class MirroredDisk:
         await place.disk.close()
 
     async def copy(self, copied: Callable[[int], None]) -> None:
-        """All of the disk; what is said of it are the bytes of each piece. Ends when both places
-        are alike and the new one is flushed; whoever leaves the new one cancels this before.
+        """Copy the whole disk, calling `on_progress` with the size of each finished chunk.
+
+        Returns when the replicas are identical and the destination is flushed. Cancel it before
+        calling `abort_mirror`.
         """
         piece = memoryview(bytearray(min(PIECE_BYTES, self.size_bytes)))
         found = memoryview(bytearray(len(piece)))
@@ -160,11 +165,11 @@ class MirroredDisk:
             while not await self._copied(number, piece[:length], found[:length]):  # noqa: ASYNC110
                 await asyncio.sleep(AGAIN_S)
             copied(length)
-        while not await self._patiently(lambda disk: disk.flush()):  # noqa: ASYNC110 - tried again
+        while not await self._patiently(lambda disk: disk.flush()):  # noqa: ASYNC110 - retry loop
             await asyncio.sleep(AGAIN_S)
 
     async def _copied(self, number: int, piece: memoryview, found: memoryview) -> bool:
-        """Alone with the piece. False if a place did not take part: then it is tried again."""
+        """Copy one chunk with guest writes to it blocked. Return False if it must be retried."""
         offset = number * PIECE_BYTES
         self._copying = range(offset, offset + len(piece))
         try:
@@ -173,9 +178,10 @@ class MirroredDisk:
             try:
                 await self._main.disk.read_into(offset, piece)
             except (ClusterError, OSError):
-                return False  # the guest's own requests say what is wrong with its disk
+                return False  # the guest's own requests report errors on the source
             if piece.tobytes() == NOTHING[: len(piece)]:
-                # A new file is empty, and its empty blocks are not read from anywhere.
+                # Skip writing zeros if possible: unwritten blocks of a new file are read without
+                # disk I/O.
                 read = await self._patiently(lambda disk: disk.read_into(offset, found))
                 if read and found.tobytes() == piece.tobytes():
                     return True
@@ -185,7 +191,7 @@ class MirroredDisk:
             self._tell()
 
     async def _patiently(self, do: Callable[[VirtualDisk], Work]) -> bool:
-        """In the new place; False if it failed, which was told."""
+        """Run `operation` on the destination. Return False on failure, and report any error."""
         place = self._mirror
         if place is None:
             return False
@@ -206,7 +212,7 @@ class MirroredDisk:
         finally:
             await _cut([leg])
 
-    # ---- one piece of work in each place
+    # ---- running a request on each replica
 
     async def _plainly(self, place: _Place, work: Work) -> None:
         place.plain += 1
@@ -237,9 +243,11 @@ class MirroredDisk:
             await _cut([leg for place, leg in legs.items() if not place.is_left])
 
     def _is_done(self, legs: dict[_Place, asyncio.Task[None]]) -> bool:
-        """Whether every place that counts has it; raises what the one that counts has raised. One
-        that may come to count has to have it as well: that it failed is told, and awaited is what
-        becomes of that place.
+        """Return whether the request has succeeded on every active replica.
+
+        An error on the main replica is raised. An error on the mirror is reported, and the request
+        then waits for the caller to abort or switch, because the mirror may yet become the main
+        replica.
         """
         done = True
         for place, leg in legs.items():
@@ -258,7 +266,7 @@ class MirroredDisk:
         if self._trouble is not None:
             self._trouble(reason)
 
-    # ---- waiting for each other
+    # ---- change notification
 
     def _listen(self) -> asyncio.Future[None]:
         news = asyncio.get_running_loop().create_future()

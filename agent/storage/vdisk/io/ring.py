@@ -1,23 +1,22 @@
-"""The ring between a VM's worker and its agent: requests to the VM's disk, and their data.
+"""The shared-memory ring that carries disk requests between a VM's worker and the agent.
 
-The data are copies: a write's bytes stay what they were when the guest asked, however long the
-disk takes and whatever becomes of the VM's memory; and what was read is brought into the VM's
-pages by its worker, so whatever finds the pages that a worker writes finds these, too.
+Data is copied through the ring. A write therefore keeps the bytes that the guest submitted, however
+long the disk takes and whatever happens to VM memory. Read data is copied into VM memory by the
+worker, so dirty page tracking sees it like any other write.
 
 ```text
 slot i, 64 bytes at 64 i, native byte order
-  word 0  state    0 free, the worker's; 1 asked, the agent's; 2 answered, the worker's
-       1  deed     what is wanted
-       2  offset   in bytes of the disk
-       3  length   in bytes
-       4  epoch    under which the guest asked
-       5  began    when it did, by the node's clock, ns
+     word 0  state      0 free (worker's), 1 submitted (agent's), 2 completed (worker's)
+          1  operation  the request type
+          2  offset     on the disk, in bytes
+          3  length     in bytes
+          4  epoch      the VM's epoch at submission
+          5  began      submission time, node clock, ns
 data of slot i: 64 KiB at 4096 + 65536 i
-behind them: what was answered (`access_log`)
+after the data: the log of completed requests (`access_log`)
 ```
 
-The state is written last, by the side that gives the slot away, and each side is then woken by an
-eventfd.
+The side that hands a slot over writes the state last, then wakes the other side with an eventfd.
 """
 
 import enum
@@ -40,7 +39,7 @@ RING_BYTES = _LOG_BYTE + LOG_BYTES
 
 
 class Turn(enum.IntEnum):
-    """Whose a slot is."""
+    """The state of a slot, which determines the side that owns it."""
 
     FREE = 0
     ASKED = 1
@@ -49,7 +48,7 @@ class Turn(enum.IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Wanted:
-    """One request as the agent sees it; `data` is what to write, or where to read to."""
+    """A request as the agent sees it. `data` holds the bytes to write or receives those read."""
 
     slot: int
     deed: Deed
@@ -59,7 +58,7 @@ class Wanted:
 
 
 class Ring:
-    """One VM's ring, as either side maps it."""
+    """One VM's ring, as mapped by either side."""
 
     def __init__(self, fd: int) -> None:
         self.fd = fd
@@ -79,19 +78,19 @@ class Ring:
 
     @property
     def unanswered(self) -> int:
-        """How many requests are the agent's, or answered and not yet in the VM's pages."""
+        """The number of requests whose completion has not yet been delivered to the guest."""
         return sum(self.turn(slot) is not Turn.FREE for slot in range(SLOTS))
 
     def data(self, slot: int, length_bytes: int) -> memoryview:
         start = _HEAD_BYTES + slot * BUFFER_BYTES
         return self._bytes[start : start + length_bytes]
 
-    # ---- the worker's side
+    # ---- worker side
 
     def hand_over(
         self, slot: int, deed: Deed, offset: int, length_bytes: int, epoch: Epoch
     ) -> None:
-        """The data of a write lie in `data` already."""
+        """Hand a request to the agent. For a write, fill `data` first."""
         at = slot * _SLOT_WORDS
         for word, value in (
             (_DEED, int(deed)),
@@ -104,7 +103,7 @@ class Ring:
         self._words[at + _STATE] = Turn.ASKED
 
     def free(self, slot: int) -> None:
-        """Its answer is in the VM's pages."""
+        """Log and free a slot whose completion has been delivered to the guest."""
         self.log.write(self._accesses(slot, boottime_ns()))
         self._words[slot * _SLOT_WORDS + _STATE] = Turn.FREE
 
@@ -114,10 +113,10 @@ class Ring:
     def deed(self, slot: int) -> Deed:
         return Deed(self._words[slot * _SLOT_WORDS + _DEED])
 
-    # ---- whoever looks on
+    # ---- observers
 
     def left(self) -> list[Access]:
-        """Of a worker that has ended: writes that were done or not, and it never heard."""
+        """Return the writes that an exited worker left in flight. They may have been applied."""
         slots = [slot for slot in range(SLOTS) if self.turn(slot) is not Turn.FREE]
         writes = [slot for slot in slots if self.deed(slot) is not Deed.READ]
         return [access for slot in writes for access in self._accesses(slot, None)]
@@ -127,7 +126,7 @@ class Ring:
         offset, began_ns = self._words[at + _OFFSET], self._words[at + _BEGAN]
         return self.log.blocks(self.deed(slot), offset, data, began_ns, ended_ns)
 
-    # ---- the agent's side
+    # ---- agent side
 
     def wanted(self, slot: int) -> Wanted:
         at = slot * _SLOT_WORDS
@@ -139,7 +138,7 @@ class Ring:
         self._words[slot * _SLOT_WORDS + _STATE] = Turn.ANSWERED
 
     def close(self) -> None:
-        """Whoever still has a view of its data keeps the data, and nothing else does."""
+        """Close the ring. Outstanding views of its data stay valid."""
         self._words.release()
         self.log.close()
         os.close(self.fd)
@@ -147,4 +146,4 @@ class Ring:
             self._bytes.release()
             self._map.close()
         except BufferError:
-            pass  # the mapping goes with the last view of it
+            pass  # the mapping is released with its last view

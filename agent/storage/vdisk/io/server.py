@@ -1,4 +1,4 @@
-"""Carries out what VM workers ask of their disks, on the loop of the disks."""
+"""Execution of a VM's disk requests on the disk loop."""
 
 import asyncio
 import contextlib
@@ -14,24 +14,24 @@ from protocol.errors import ClusterError
 
 AGAIN_S = 0.5
 END_WITHIN_S = 5.0
-"""How long the requests under way may take when a VM ends; then they are cancelled."""
+"""How long in-flight requests may run after a VM stops before they are cancelled."""
 
 FINAL = (Conflict, StaleEpoch)
-"""What no repetition will change: this life of the node, or of the VM, has lost the disk."""
+"""Errors that no retry can fix: this incarnation, or this epoch of the VM, has lost the disk."""
 
 Trouble = Callable[[str, bool], None]
-"""Hears why the disk does not answer, again and again, and whether that is final; and an empty text
-when it does again.
+"""Called after each failed attempt with the reason and whether the error is fatal, and with an
+empty reason when the disk recovers.
 """
 
 Refused = Callable[[Wanted], None]
-"""Hears of the first request that is refused while the server is shut."""
+"""Called with the first request that is refused while the server is blocked."""
 
 
 class DiskServer:
-    """One VM's disk. A request that fails is tried until it succeeds: the guest sees a delay.
+    """Serves one VM's disk. A failed request is retried until it succeeds.
 
-    All but `shut` belongs to the loop of the disks.
+    The guest sees only a delay. Call every method except `set_blocked` on the disk loop.
     """
 
     def __init__(
@@ -59,7 +59,7 @@ class DiskServer:
         self._is_ending = False
 
     async def serve(self, disk: VirtualDisk) -> None:
-        """Begin, or go on with another opening of the same disk."""
+        """Start serving, or continue with a reopened handle of the same disk."""
         begins, self._disk = self._disk is None, disk
         self._retry.set()
         if begins and not self._is_ending:
@@ -68,8 +68,10 @@ class DiskServer:
             self._look()
 
     def shut(self, is_shut: bool) -> None:
-        """While the guest stands still for an attempt nothing is begun: what comes all the same is
-        refused and recorded. From any thread, and before the worker hears of it.
+        """Block or unblock new requests while the guest is paused for a migration.
+
+        A request that arrives while blocked is refused and logged. May be called from any thread,
+        and must be called before the worker is notified.
         """
         self._is_shut = is_shut
         self._has_refused = self._has_refused and is_shut
@@ -77,7 +79,7 @@ class DiskServer:
             self._loop.call_soon_threadsafe(self._look)
 
     async def end(self) -> None:
-        """Nothing of this VM reaches the disk any more when this returns."""
+        """Stop serving. On return, no I/O of this VM can reach the disk."""
         self._is_ending = True
         if self._loop is not None:
             self._loop.remove_reader(self._asked_fd)
@@ -119,13 +121,13 @@ class DiskServer:
                     return
                 await self._wait()
         finally:
-            with contextlib.suppress(BufferError):  # somebody below still has a view of it
+            with contextlib.suppress(BufferError):  # a lower layer still holds a view
                 wanted.data.release()
             del self._serving[wanted.slot]
 
     async def _try(self, wanted: Wanted) -> bool:
         disk = self._disk
-        assert disk is not None, "requests are looked at from the first opening on"
+        assert disk is not None, "no request is dispatched before the disk is opened"
         try:
             match wanted.deed:
                 case Deed.READ:
@@ -137,7 +139,7 @@ class DiskServer:
                     await disk.flush()
         except (ClusterError, OSError) as error:
             self._is_stuck = True
-            # Of a disk that was opened anew meanwhile nothing is known yet.
+            # An error on an old handle is not fatal if the disk has been reopened since.
             self._trouble(str(error), isinstance(error, FINAL) and disk is self._disk)
             return False
         if self._is_stuck:
@@ -146,5 +148,5 @@ class DiskServer:
         return True
 
     async def _wait(self) -> None:
-        with contextlib.suppress(TimeoutError):  # nothing new: the same again
+        with contextlib.suppress(TimeoutError):  # retry after the interval, or sooner if woken
             await asyncio.wait_for(self._retry.wait(), AGAIN_S)
