@@ -1,4 +1,4 @@
-"""One node of the cluster: `python -m agent --node NAME --state-dir DIR --network NET=ADDR ...`."""
+"""Entry point: `python -m agent --node NAME --state-dir DIR --network NET=ADDR ...`."""
 
 import argparse
 import ipaddress
@@ -35,9 +35,9 @@ def options() -> argparse.Namespace:
         chosen.managed_by = ways_named(chosen.managed_by)
         chosen.vms = [_vms(text) for text in chosen.vms]
         if chosen.kept_bytes < 0:
-            raise ValueError(f"{chosen.kept_bytes} bytes cannot be kept: 0 or more can")
+            raise ValueError(f"invalid --kept-bytes {chosen.kept_bytes}: expected 0 or more")
         if chosen.portals and not (chosen.target and chosen.initiator):
-            raise ValueError("--portal wants --target and --initiator beside it")
+            raise ValueError("--portal requires --target and --initiator")
         hosts = (host for host, _ in chosen.coordinators)
         for address in (*chosen.known_at.values(), *chosen.addresses.values(), *hosts):
             ipaddress.ip_address(address)
@@ -49,38 +49,51 @@ def options() -> argparse.Namespace:
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="python -m agent",
-        description="Be one node: keep VMs, beat, and obey a coordinator that a quorum follows.",
+        description="Run one cluster node: host VMs, send heartbeats and follow the leading "
+        "coordinator.",
         epilog="example: python -m agent --node node1 --state-dir /tmp/node1 "
         "--network management=127.20.1.1 --coordinator 127.20.1.250:3343 --memory-bytes 4294967296",
     )
     parser.add_argument("--node", required=True, help="name of this node")
-    parser.add_argument("--state-dir", required=True, type=Path, help="folder of this node alone")
     parser.add_argument(
-        "--network", action="append", required=True, metavar="NAME=ADDR", help="one for each NIC"
+        "--state-dir", required=True, type=Path, help="state folder, not shared with any other node"
+    )
+    parser.add_argument(
+        "--network",
+        action="append",
+        required=True,
+        metavar="NAME=ADDR",
+        help="network name and this node's address on it; repeat for each NIC",
     )
     parser.add_argument(
         "--coordinator",
         action="append",
         required=True,
         metavar="ADDR:PORT",
-        help="where a coordinator listens, in the order to try; repeat for each network",
+        help="coordinator address, tried in the order given; repeat for each network",
     )
-    parser.add_argument("--heartbeat-port", default="3343", help="UDP (3343; 0: any)")
-    parser.add_argument("--migration-port", default="6600", help="TCP (6600; 0: any)")
-    parser.add_argument("--memory-bytes", type=int, required=True, help="what VMs may use together")
+    parser.add_argument("--heartbeat-port", default="3343", help="UDP port (default: 3343; 0: any)")
+    parser.add_argument("--migration-port", default="6600", help="TCP port (default: 6600; 0: any)")
+    parser.add_argument(
+        "--memory-bytes", type=int, required=True, help="total memory available to VMs"
+    )
     parser.add_argument(
         "--kept-bytes",
         type=int,
         default=0,
-        help="of that, what may be kept of VMs that left, for when they come back (0: nothing)",
+        help="part of that memory for caching images of VMs that migrated away (default: 0, no "
+        "cache)",
     )
     parser.add_argument(
-        "--tracker", choices=("auto", "kernel", "map"), default="auto", help="of dirty pages"
+        "--tracker",
+        choices=("auto", "kernel", "map"),
+        default="auto",
+        help="dirty page tracking method",
     )
     parser.add_argument(
         "--prevent-quorum",
         action="store_true",
-        help="join a cluster that runs, and never help to form one",
+        help="join a running cluster, but never help to form one",
     )
     parser.add_argument(
         "--policy-file",
@@ -88,61 +101,64 @@ def _parser() -> argparse.ArgumentParser:
         default=[],
         type=Path,
         metavar="PATH",
-        help="Python with migration policies of your own; may be repeated",
+        help="Python file with custom migration policies; may be repeated",
     )
     parser.add_argument(
         "--switch",
         action="append",
         default=[],
         metavar="NAME",
-        help="a virtual switch that VMs of this node may be on; may be repeated",
+        help="virtual switch available to this node's VMs; may be repeated",
     )
     parser.add_argument(
-        "--processor", choices=PROCESSORS, default=USUAL.name, help="what its guests are given"
+        "--processor", choices=PROCESSORS, default=USUAL.name, help="processor model for guests"
     )
-    parser.add_argument("--beat-log", type=Path, help="folder for a log of arrivals")
-    parser.add_argument("--ready-fd", type=int, help="where to say that the node is ready")
+    parser.add_argument("--beat-log", type=Path, help="folder for a log of received heartbeats")
+    parser.add_argument("--ready-fd", type=int, help="file descriptor for the ready notification")
     return parser
 
 
 def _add_installation(parser: argparse.ArgumentParser) -> None:
-    """How it is set up when it is first started; what is changed later is kept by the node."""
+    """Add the initial installation options. Later changes are stored in the node record."""
     parser.add_argument(
         "--edition",
         choices=[edition.value for edition in Edition],
         default=READY.edition.value,
-        help="of Windows 2008 R2",
+        help="Windows Server 2008 R2 edition",
     )
     parser.add_argument(
         "--without-clustering",
         action="store_true",
-        help="the Failover Clustering feature is not installed yet, so no cluster takes it",
+        help="start without the Failover Clustering feature; the node cannot join a cluster "
+        "until it is installed",
     )
     parser.add_argument(
         "--managed-by",
         default=",".join(way.value for way in READY.managed_by),
         metavar="WAY,...",
-        help="how it may be managed from elsewhere (all; empty: not at all)",
+        help="enabled remote management methods (default: all; empty: none)",
     )
 
 
 def _add_of_labs(parser: argparse.ArgumentParser) -> None:
-    """What a node is told only where a lab stands between it and the world."""
+    """Add the options with which a lab inserts its relay and simulates clock drift."""
     parser.add_argument(
         "--listen",
         action="append",
         default=[],
         metavar="NAME=ADDR",
-        help="this node's own address there, where that of --network belongs to a relay before it",
+        help="local address on this network, if the --network address belongs to a relay",
     )
     parser.add_argument(
         "--vms",
         action="append",
         default=[],
         metavar="SUBNET=ADDR:PORT",
-        help="where a relay takes the clients of VMs with such addresses; repeat for each network",
+        help="relay that forwards client traffic to VMs in this subnet; repeat for each network",
     )
-    parser.add_argument("--clock", type=Path, metavar="FILE", help="how this node's clock runs")
+    parser.add_argument(
+        "--clock", type=Path, metavar="FILE", help="clock file that sets this node's drift"
+    )
 
 
 def _add_storage(parser: argparse.ArgumentParser) -> None:
@@ -151,41 +167,50 @@ def _add_storage(parser: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="NAME=ADDR:PORT",
-        help="where a SAN is reached on this network; repeat for each",
+        help="iSCSI portal of the SAN on this network; repeat for each network",
     )
-    parser.add_argument("--target", metavar="IQN", help="whose disks are used, with --portal")
-    parser.add_argument("--initiator", metavar="IQN", help="this node's name there, with --portal")
-    parser.add_argument("--chap-file", type=Path, help="JSON: name and secret for the target")
-    parser.add_argument("--csv-port", default="3344", help="TCP, shared volumes (3344; 0: any)")
+    parser.add_argument("--target", metavar="IQN", help="iSCSI target name; required by --portal")
+    parser.add_argument(
+        "--initiator", metavar="IQN", help="iSCSI initiator name; required by --portal"
+    )
+    parser.add_argument("--chap-file", type=Path, help="JSON file with the CHAP name and secret")
+    parser.add_argument(
+        "--csv-port", default="3344", help="TCP port for shared volumes (default: 3344; 0: any)"
+    )
 
 
 def _pair(text: str, mark: str) -> tuple[str, str]:
     left, found, right = text.rpartition(mark) if mark == ":" else text.partition(mark)
     if not (left and found and right):
-        raise ValueError(f"{text!r} lacks its {mark!r}: NAME=ADDR and ADDR:PORT are wanted")
+        raise ValueError(
+            f"invalid value {text!r}: expected two parts separated by {mark!r}, as in NAME=ADDR "
+            "or ADDR:PORT"
+        )
     return left, right
 
 
 def _behind(listen: list[str], known_at: dict[str, str]) -> dict[str, str]:
-    """Of networks with a relay: where this node listens, and sends from."""
+    """Return the local address for each network on which this node is behind a relay."""
     found = dict(_pair(text, "=") for text in listen)
     if strange := found.keys() - known_at.keys():
-        raise ValueError(f"--listen names {min(strange)!r}, which no --network does")
+        raise ValueError(
+            f"--listen names network {min(strange)!r}, which no --network option defines"
+        )
     return found
 
 
 def _portal(text: str, addresses: dict[str, str]) -> tuple[str, str, int]:
-    """This node's address on the network, the SAN's there, and its port."""
+    """Parse a --portal value into (local address, SAN address, SAN port)."""
     network, there = _pair(text, "=")
     host, port = _pair(there, ":")
     if network not in addresses:
-        raise ValueError(f"portal {text!r} is on a network that --network does not name")
+        raise ValueError(f"portal {text!r} is on a network that no --network option defines")
     ipaddress.ip_address(host)
     return addresses[network], host, _port(port)
 
 
 def _vms(text: str) -> tuple[str, str, int]:
-    """Which VMs, and where the relay for them listens."""
+    """Parse a --vms value into (subnet, relay address, relay port)."""
     subnet, there = _pair(text, "=")
     host, port = _pair(there, ":")
     ipaddress.ip_address(host)
@@ -194,14 +219,14 @@ def _vms(text: str) -> tuple[str, str, int]:
 
 def _port(text: str) -> int:
     if not (text.isascii() and text.isdigit() and int(text) <= 65535):
-        raise ValueError(f"{text!r} is no port: 0 to 65535 are")
+        raise ValueError(f"invalid port {text!r}: expected 0 to 65535")
     return int(text)
 
 
 def imported() -> "Callable[[argparse.Namespace, type[Source] | None], None]":
-    """What a node does, with all that it needs: to import that takes most of an agent's start."""
-    # Read by numpy when it is imported: an agent hashes and copies, it multiplies no matrices, and
-    # idle threads of a linear algebra library cost memory in each of a lab's nodes.
+    """Import the agent and return its `run` function. The import takes most of the startup time."""
+    # numpy reads this on import. The agent does no linear algebra, and idle BLAS threads would cost
+    # memory in every node of a lab.
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     from agent.io.program import run
 
@@ -209,10 +234,10 @@ def imported() -> "Callable[[argparse.Namespace, type[Source] | None], None]":
 
 
 def main(source: "type[Source] | None" = None) -> int:
-    """`source` is how pages are sent, where a measurement wants another way than the agent's."""
+    """Run the agent. Benchmarks pass `source` to replace the way pages are sent."""
     chosen = options()
     os.umask(0o077)
-    # Threads that move pages share the interpreter with the loop, and neither shall wait for 5 ms.
+    # Page transfer threads share the GIL with the event loop; the default of 5 ms is too long.
     sys.setswitchinterval(0.0005)
     run = imported()
     try:

@@ -1,6 +1,4 @@
-"""What an agent's core wants done. Orders; they are carried out in the order in which they are
-returned.
-"""
+"""Actions that `AgentCore` returns. The I/O layer executes them in the order returned."""
 
 from dataclasses import dataclass
 
@@ -40,7 +38,9 @@ from protocol.names import (
 
 @dataclass(frozen=True, slots=True)
 class NodeRecord:
-    """Where it belongs, the newest authority it has seen, and how it is set up."""
+    """The node's persistent state: its cluster, the newest term and view seen, and its
+    installation.
+    """
 
     cluster: ClusterId | None = None
     highest_term: Term = Term(0)
@@ -48,26 +48,27 @@ class NodeRecord:
     votes: VoteConfig | None = None
     timing: Timing = Timing()
     outlast_s: float = 0.0
-    """How long the next life has to wait until every promise of this one has run out, where that is
-    longer than `timing` says: promises were made under slower clocks
+    """How long the next incarnation must wait for this one's lease grants to expire, if that is
+    longer than `timing` implies because they were granted under slower timing settings
     (`agent.membership.restart_wait`).
     """
 
     installation: Installation | None = None
-    """None: as it was when the node was first started."""
+    """None: unchanged since the node's first start."""
 
 
 @dataclass(frozen=True, slots=True)
 class Persist:
-    """Have `record` on disk (fsynced) before any later action is begun."""
+    """Write and fsync `record` before starting any later action."""
 
     record: NodeRecord
 
 
 @dataclass(frozen=True, slots=True)
 class SendToCoordinator:
-    """Say it to the coordinator, if the link stands; otherwise it is lost, and the core knows
-    (LinkDown).
+    """Send a message to the coordinator.
+
+    It is dropped if the link is down; the core gets `LinkDown`.
     """
 
     message: FromAgent
@@ -75,14 +76,14 @@ class SendToCoordinator:
 
 @dataclass(frozen=True, slots=True)
 class CloseLink:
-    """Hang up on the coordinator; the edge connects again, to the next address."""
+    """Close the coordinator link. The I/O layer reconnects to the next address."""
 
     reason: str
 
 
 @dataclass(frozen=True, slots=True)
 class SendBeat:
-    """One datagram to `address` (a node's on `network`), port as in its endpoint."""
+    """Send one heartbeat datagram to a peer's `address` and `port` on `network`."""
 
     network: NetworkName
     address: str
@@ -92,8 +93,9 @@ class SendBeat:
 
 @dataclass(frozen=True, slots=True)
 class ReadWitness:
-    """Look at the witness, beside the loop. Ends in WitnessRead or WitnessFailed with this
-    `begun_at`.
+    """Read the witness asynchronously.
+
+    Completes with `WitnessRead` or `WitnessFailed`, which carry the same `begun_at`.
     """
 
     witness: Witness
@@ -102,10 +104,10 @@ class ReadWitness:
 
 @dataclass(frozen=True, slots=True)
 class WriteWitness:
-    """Make `record` the witness's version + 1 if `version` is still its newest.
+    """Compare-and-swap: write `record` as `version` + 1 if `version` is still the newest.
 
-    Ends in WitnessWritten or WitnessFailed with this `begun_at`. After WitnessFailed it may still
-    be done.
+    Completes with `WitnessWritten` or `WitnessFailed`, which carry the same `begun_at`. The write
+    may still take effect after `WitnessFailed`.
     """
 
     witness: Witness
@@ -116,9 +118,9 @@ class WriteWitness:
 
 @dataclass(frozen=True, slots=True)
 class StoreCopy:
-    """Keep the cluster database beside the witness's record, beside the loop.
+    """Store a copy of the cluster database next to the witness record, asynchronously.
 
-    Ends in CopyStored or CopyFailed.
+    Completes with `DbCopyStored` or `DbCopyFailed`.
     """
 
     witness: Witness
@@ -128,7 +130,10 @@ class StoreCopy:
 
 @dataclass(frozen=True, slots=True)
 class FetchCopy:
-    """Read the newest copy, beside the loop. Ends in CopyFetched or CopyFailed."""
+    """Read the newest database copy asynchronously.
+
+    Completes with `DbCopyFetched` or `DbCopyFailed`.
+    """
 
     witness: Witness
     begun_at: float
@@ -136,8 +141,9 @@ class FetchCopy:
 
 @dataclass(frozen=True, slots=True)
 class SetLease:
-    """All workers may run guests until `end_s` on CLOCK_BOOTTIME. Never goes back, except to 0:
-    none.
+    """Let all workers run guests until `end_s` on CLOCK_BOOTTIME.
+
+    The value never decreases, except to 0, which revokes the lease.
     """
 
     end_s: float
@@ -145,7 +151,10 @@ class SetLease:
 
 @dataclass(frozen=True, slots=True)
 class CreateVm:
-    """Make memory, fill it, start a worker with `holds`. Ends in VmCreated or VmFailed."""
+    """Allocate and fill the VM's memory and start a worker with the pause reasons `holds`.
+
+    Completes with `VmCreated` or `VmFailed`.
+    """
 
     vm: VmName
     epoch: Epoch
@@ -155,8 +164,10 @@ class CreateVm:
 
 @dataclass(frozen=True, slots=True)
 class SetHolds:
-    """Ends in GuestPaused when the first hold comes, GuestResumed when the last goes (once the
-    lease lasts, too).
+    """Set the VM's pause reasons.
+
+    Setting the first one yields `GuestPaused`. Clearing the last one yields `GuestResumed` as soon
+    as the lease is valid.
     """
 
     vm: VmName
@@ -166,7 +177,7 @@ class SetHolds:
 
 @dataclass(frozen=True, slots=True)
 class SetThrottle:
-    """From now on the guest loses this share of its time: 0 for none."""
+    """Take this fraction of CPU time from the guest; 0 removes the throttle."""
 
     vm: VmName
     share: float
@@ -174,9 +185,9 @@ class SetThrottle:
 
 @dataclass(frozen=True, slots=True)
 class DestroyVm:
-    """End the worker, give the memory back. Ends in VmDestroyed.
+    """Stop the worker and free the memory. Completes with `VmDestroyed`.
 
-    `moved`: it lives on elsewhere, so its pages may be kept for when it comes back.
+    `moved`: the VM now runs on another node, so its memory image may be cached for its return.
     """
 
     vm: VmName
@@ -185,7 +196,7 @@ class DestroyVm:
 
 @dataclass(frozen=True, slots=True)
 class SampleWrites:
-    """Watch what a guest writes, and work out what follows from it. Ends in Answered."""
+    """Sample a guest's writes and predict a migration from them. Completes with `QueryAnswered`."""
 
     order: messages.SampleWrites
     limits: Limits
@@ -194,16 +205,14 @@ class SampleWrites:
 
 @dataclass(frozen=True, slots=True)
 class ObserveGuests:
-    """Look at every guest; each look is a GuestObserved, given before this action counts as
-    carried out.
-    """
+    """Sample every guest. One `GuestObserved` per guest is delivered before this action returns."""
 
 
 @dataclass(frozen=True, slots=True)
 class Connect:
-    """S4: try `networks` in order until all streams to `target` stand.
+    """Open all streams to `target`, trying `networks` in order (S4).
 
-    Ends in Connected or PeerLost.
+    Completes with `Connected` or `PeerLost`.
     """
 
     cluster: ClusterId
@@ -216,15 +225,15 @@ class Connect:
     token: str
     travel: MigrationOptions
     certificate: bytes = b""
-    """The target's; only to who shows it the token is told, where pages travel encrypted."""
+    """The target's certificate. With encryption, the token goes only to a peer that presents it."""
 
 
 @dataclass(frozen=True, slots=True)
 class SendRound:
-    """Protect, then send what was written since (round 0: all pages), all streams together at most
-    `rate_bytes_per_s`, where that is not 0.
+    """Write-protect memory and send the pages dirtied since the last round (all pages in round 0).
 
-    Ends in RoundSent or PeerLost.
+    `rate_bytes_per_s` limits all streams together; 0 means no limit. Completes with `RoundSent` or
+    `PeerLost`.
     """
 
     attempt: AttemptId
@@ -234,9 +243,10 @@ class SendRound:
 
 @dataclass(frozen=True, slots=True)
 class SendLastPages:
-    """S9, guest paused: what is left, then the digest if `verify` asks for it.
+    """Send the paused guest's remaining dirty pages (S9), then compute the digest if `verify` is
+    set.
 
-    Ends in LastPagesSent or PeerLost.
+    Completes with `LastPagesSent` or `PeerLost`.
     """
 
     attempt: AttemptId
@@ -247,7 +257,7 @@ class SendLastPages:
 
 @dataclass(frozen=True, slots=True)
 class SendToPeer:
-    """Say it to the other end of the attempt on stream 0."""
+    """Send a message to the migration peer on the control stream."""
 
     attempt: AttemptId
     message: MigrationMessage
@@ -255,8 +265,11 @@ class SendToPeer:
 
 @dataclass(frozen=True, slots=True)
 class Reserve:
-    """S3 on the target: populate memory, start a worker with the attempt's hold, expect the
-    source with `token`. Its configuration is written under `next_epoch`, which a commit gives.
+    """Reserve the VM on the target (S3).
+
+    Populate memory, start a worker that is paused for the attempt, and expect a source that
+    presents `token`. The VM's configuration is written under `next_epoch`, the epoch that a commit
+    assigns.
     """
 
     cluster: ClusterId
@@ -269,13 +282,15 @@ class Reserve:
     target_incarnation: Incarnation
     token: str
     certificate: bytes = b""
-    """The source's; empty: it comes without encryption."""
+    """The source's certificate; empty if the migration is not encrypted."""
 
 
 @dataclass(frozen=True, slots=True)
 class DigestMemory:
-    """Take the digest of this end's pages; in a post-copy of those that the target does not lack,
-    after SendLate or LateLanded. Ends in MemoryDigested, on a source also in PeerLost.
+    """Compute the digest of this side's memory.
+
+    In post-copy it excludes the pages that the target will be missing, and follows `SendLatePages`
+    or `LatePagesArrived`. Completes with `MemoryDigested`, or on the source also with `PeerLost`.
     """
 
     attempt: AttemptId
@@ -284,7 +299,7 @@ class DigestMemory:
 
 @dataclass(frozen=True, slots=True)
 class OpenStorage:
-    """S10 on the target. Ends in StorageDone or StorageFailed."""
+    """Open the VM's disks on the target (S10). Completes with `StorageReady` or `StorageFailed`."""
 
     attempt: AttemptId
     vm: VmName
@@ -293,7 +308,7 @@ class OpenStorage:
 
 @dataclass(frozen=True, slots=True)
 class CloseStorage:
-    """Close the VM's disks that were opened for `attempt`, or that it no longer owns."""
+    """Close the VM's disks that were opened for `attempt`, or that this node no longer owns."""
 
     vm: VmName
     attempt: AttemptId
@@ -301,8 +316,10 @@ class CloseStorage:
 
 @dataclass(frozen=True, slots=True)
 class MirrorStorage:
-    """Make the VM's files where `spec` has them, send every write to both places, and copy what is
-    there. Each step is a StorageCopied; ends in StorageStands, or says MirrorFailed.
+    """Create the VM's files at the location in `spec`, mirror all writes and copy the existing
+    data.
+
+    Reports `MirrorProgressed` after each step. Completes with `MirrorSynced` or `MirrorFailed`.
     """
 
     vm: VmName
@@ -313,7 +330,7 @@ class MirrorStorage:
 
 @dataclass(frozen=True, slots=True)
 class LeaveMirror:
-    """The files that `move` made do not count any more: no write waits for them."""
+    """Abandon the files that `move` created: writes no longer wait for them."""
 
     vm: VmName
     move: int
@@ -321,7 +338,7 @@ class LeaveMirror:
 
 @dataclass(frozen=True, slots=True)
 class SwitchStorage:
-    """The files that `move` made are the VM's, as `spec` says: no write waits for the old ones."""
+    """Switch the VM to the files that `move` created: writes no longer wait for the old ones."""
 
     vm: VmName
     move: int
@@ -330,9 +347,9 @@ class SwitchStorage:
 
 @dataclass(frozen=True, slots=True)
 class CloseAttempt:
-    """Close the attempt's connections and forget it.
+    """Close the attempt's connections and drop its state.
 
-    On a target that gave up, DestroyVm follows.
+    On a target that aborted, `DestroyVm` follows.
     """
 
     attempt: AttemptId
@@ -340,7 +357,7 @@ class CloseAttempt:
 
 @dataclass(frozen=True, slots=True)
 class Announce:
-    """S13: let clients find the VM here."""
+    """Announce the VM on the network so that clients reach it on this node (S13)."""
 
     vm: VmName
     epoch: Epoch
@@ -348,16 +365,14 @@ class Announce:
 
 @dataclass(frozen=True, slots=True)
 class Rejoin:
-    """This incarnation is out: destroy every VM, close every attempt, begin anew as a new
-    incarnation.
-    """
+    """End this incarnation: destroy all VMs, close all attempts and start a new incarnation."""
 
     reason: str
 
 
 @dataclass(frozen=True, slots=True)
 class Log:
-    """A line for the agent's log: the core's story, at the moment it happens."""
+    """Write a line to the agent's log."""
 
     level: str
     text: str

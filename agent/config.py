@@ -1,4 +1,4 @@
-"""All that an agent can be told. Read once, in __main__, then handed down."""
+"""Agent configuration, built once at startup and passed down."""
 
 from dataclasses import dataclass
 
@@ -10,54 +10,52 @@ from protocol.processors import USUAL, Processor
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """How long a migration may try, and how long its guest may wait."""
+    """Round limits, downtime target and timeouts for migrations."""
 
     rounds_max: int = 10
-    """2008 R2 makes at most ten passes over a guest's memory and then stops it anyway."""
+    """Windows Server 2008 R2 copies at most ten rounds and then pauses the guest regardless."""
 
     blackout_max_s: float = 0.05
-    """Pre-copy ends early when what is left travels in this time: shorter copies more, longer
-    pauses longer.
+    """Downtime target: pre-copy ends once the remaining pages can be sent within it.
+
+    A lower value means more copying, a higher one a longer pause.
     """
 
     switch_s: float = 0.012
-    """What of a pause to aim at is not for pages: asking the guest, the target and the coordinator
-    takes so long or less, three times of four, between two nodes that are near each other.
+    """The part of the downtime target that is not available for pages: pausing the guest and the
+    round trips to target and coordinator. This is the 75th percentile between two nearby nodes.
     """
 
     switch_max_s: float = 30.0
-    """From the pause to the consent. After it the source gives up and its guest runs on, so allow
-    for a full verification of the largest VM.
+    """Timeout from the pause to the commit request, after which the source aborts and resumes the
+    guest. It must allow for a full verification of the largest VM.
     """
 
     drain_max_s: float = 5.0
-    """How long the disk may take at S8 to answer what the guest had asked of it before the pause.
-    """
+    """Timeout for disk requests that are still in flight when the guest is paused (S8)."""
 
     listen_max_s: float = 60.0
-    """How long a target that has reserved memory waits for its source to connect."""
+    """How long a target that has reserved memory waits for the source to connect."""
 
     bound_rounds: int = 200
-    """After so many rounds the guest is stopped, whatever the policy says: 2008 R2 never comes
-    here.
-    """
+    """Hard limit on rounds, whatever the policy decides. The 2008r2 policy never reaches it."""
 
     bound_s: float = 3600.0
-    """So long the rounds after the first may take together before the guest is stopped anyway."""
+    """Hard limit on the total duration of all rounds after the first."""
 
     resume_grace_s: float = 10.0
-    """How long a source whose connection breaks before the pause tries to go on over another; 0:
-    it gives up at once.
+    """How long the source tries to reconnect if the connection breaks before the pause; 0 aborts at
+    once.
     """
 
     pull_grace_s: float = 30.0
-    """How long a guest whose pages are not all here waits for a source that cannot be reached."""
+    """How long a post-copy guest with missing pages waits for an unreachable source."""
 
     def __post_init__(self) -> None:
         for name in ("rounds_max", "bound_rounds"):
             if getattr(self, name) < 1:
                 raise ValueError(
-                    f"{name} is {getattr(self, name)}; a migration makes at least one round."
+                    f"{name} is {getattr(self, name)}; a migration needs at least one round."
                 )
         for name in ("resume_grace_s", "switch_s"):
             if getattr(self, name) < 0:
@@ -74,45 +72,45 @@ class Limits:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AgentConfig:
-    """What makes this agent the node that it is; the cluster's own clocks come with `Welcome`."""
+    """This node's identity and resources. Cluster-wide timing arrives with `Welcome`."""
 
     node: NodeName
     endpoint: Endpoint
-    """Where peers and sources reach this node; its networks are those that heartbeats use."""
+    """Where other nodes reach this one. Heartbeats use all of its networks."""
 
     memory_bytes: int
-    """What VMs of this node may use together."""
+    """Total memory available to this node's VMs."""
 
     tracker: str = "software"
-    """How this machine finds dirty pages, for reports."""
+    """Name of the dirty page tracking method, for reports."""
 
     limits: Limits = Limits()
 
     policies: Shelf = BUILT_IN
-    """How migrations from here may decide about their rounds."""
+    """The policies available to migrations from this node."""
 
     prevents_quorum: bool = False
-    """It joins a cluster that runs, and its votes never help to form one."""
+    """The node joins a running cluster, but its vote never helps to form one."""
 
     switches: tuple[str, ...] = ()
-    """Virtual switches by their names."""
+    """Names of the virtual switches."""
 
     certificate: bytes = b""
-    """By which other nodes know it on encrypted connections."""
+    """Identifies this node on encrypted connections."""
 
     processor: Processor = USUAL
-    """What its guests can be given."""
+    """The processor model offered to guests."""
 
     installation: Installation = READY
-    """How it is set up until somebody changes that; from then on its record says so."""
+    """The initial installation. Once it has been changed, the node record takes precedence."""
 
     def __post_init__(self) -> None:
         if not self.node:
-            raise ValueError("An agent needs the name of its node.")
+            raise ValueError("An agent needs a node name.")
         if not self.endpoint.addresses:
             raise ValueError(f"Node {self.node} has no address on any network.")
         if self.memory_bytes < PAGE_BYTES:
             raise ValueError(
-                f"Node {self.node} has {self.memory_bytes} bytes for VMs; "
-                f"it needs at least a page, {PAGE_BYTES}."
+                f"Node {self.node} has {self.memory_bytes} bytes for VMs; it needs at least one "
+                f"page ({PAGE_BYTES} bytes)."
             )

@@ -1,4 +1,8 @@
-"""One agent's whole mind behind one door: events and the time go in, actions come out."""
+"""The agent's state machine.
+
+`AgentCore.handle(event, now)` updates the state and returns the actions to execute. It performs no
+I/O.
+"""
 
 from dataclasses import replace
 
@@ -80,12 +84,16 @@ from protocol.names import ClusterId, Hold, Incarnation, Term, View, ViewNumber,
 FOREVER = float("inf")
 NO_CLUSTER = ClusterId("")
 REPORT_EVERY_PINGS = 5
-"""Disks are reported when something changes, and again, in case that was lost on the way."""
+"""Disk status is reported on every change and repeated at this interval, in case a report was
+lost.
+"""
 
 
 class AgentCore:
-    """Feed it events, carry out the actions in their order. It knows one incarnation; `Rejoin` is
-    its last word.
+    """The state of one incarnation of a node.
+
+    Pass each event to `handle` and execute the returned actions in order. After `Rejoin` it ignores
+    all further events.
     """
 
     def __init__(
@@ -111,7 +119,7 @@ class AgentCore:
         self._is_brand_new = is_brand_new(record)
         self._pledges = Pledges(record, now)
         self._leader: Term | None = None
-        """The term of the leader that has welcomed this agent on the present link."""
+        """The term of the leader that welcomed this agent on the current link."""
         self._silence = Patience(now)
         self._grace = Patience(now)
         self._is_linked = False
@@ -119,10 +127,10 @@ class AgentCore:
         self._lease_told_s = NO_LEASE
         self._is_over = False
 
-    # ---- the door
+    # ---- Entry points
 
     def handle(self, event: Event, now: float) -> list[Action]:
-        """Everything that changes this agent goes through here."""
+        """Apply an event and return the resulting actions. All state changes go through here."""
         if self._is_over:
             return []
         if type(event) is BeatReceived:
@@ -135,7 +143,7 @@ class AgentCore:
         return out
 
     def wake_at(self) -> float:
-        """When it wants the next `Tick`; infinity if never."""
+        """Return the time at which the next `Tick` is due, or infinity."""
         if self._is_over:
             return FOREVER
         return min(
@@ -201,7 +209,7 @@ class AgentCore:
                 return storage_move_dispatch.happened(self.vms, event)
             case events.GuestResumed(vm):
                 self.vms.resumed(event)
-                # So that the next report does not tell of a guest that nobody has looked at yet.
+                # Sample the guest now, so that the next report is not stale.
                 return [ObserveGuests(), *self.attempts.feed_vm(vm, event, now)]
             case events.GuestObserved() | image_cache.ImagesKept():
                 return self.vms.observed(event)
@@ -215,13 +223,16 @@ class AgentCore:
                 return self.attempts.feed(event.attempt, event, now)
 
     def _time_passed(self, now: float) -> Outcome:
-        """After any pause, too: what has run out is seen before anything is said."""
+        """Handle all due timers.
+
+        Expiry is checked before anything is sent, as the process may have been suspended.
+        """
         timing = self.record.timing
         if self._grace.is_over(self._off_s(), now, timing.delay_s):
-            # An attempt may be open that its source has consented to. It is safe to lose the guest
-            # all the same: the target runs it only after a commit, which this does not touch, and
-            # whoever decides sees that this life is gone.
-            no_quorum = f"There was no quorum for {timing.grace_s:g} s: guests are turned off."
+            # Turning the guest off is safe even if the source has requested a commit: the target
+            # runs it only after the commit, which this does not affect, and the coordinator sees
+            # that this incarnation is gone.
+            no_quorum = f"No quorum for {timing.grace_s:g} s: turning off all guests."
             return self._leave(no_quorum)
         out: Outcome = [*self._adopt_ready(now), *self.heartbeats.send_due(now)]
         out += self._persist(self._pledges.dropped(self.record, now))
@@ -233,7 +244,7 @@ class AgentCore:
             out += self.attempts.feed(attempt, DeadlinePassed(), now)
         return out
 
-    # ---- the coordinator
+    # ---- Coordinator messages
 
     def _told(self, message: ToAgent, now: float) -> Outcome:
         match message:
@@ -277,19 +288,20 @@ class AgentCore:
                 reason = f"Node {self.config.node} was evicted from cluster {cluster}."
                 return [*self._persist(forgotten(self.record)), *self._leave(reason)]
             case FailVm(vm=vm) if self.attempts.moves(vm):
-                return [Log("warning", f"{vm} is not made to fail: a migration decides about it.")]
+                return [Log("warning", f"Ignoring the order to fail {vm}: it is being migrated.")]
             case FailVm(vm=vm, epoch=epoch):
-                return self.attempts.stop(vm, epoch, now, "The coordinator found it failed.")
+                return self.attempts.stop(vm, epoch, now, "The coordinator marked it as failed.")
             case MoveStorage() | StorageDecided():
                 return storage_move_dispatch.told(self.vms, message)
             case _:
                 return [*self.storage.told(message)]
 
     def _welcomed(self, welcome: Welcome, now: float) -> Outcome:
-        """A leader may say it again with other clocks; then nothing else changes."""
+        """Accept a leader. The same leader may repeat `Welcome` to change only the timing."""
         record = self._pledges.retimed(self.record, welcome.timing, now)
         record = replace(record, cluster=welcome.cluster, highest_term=welcome.term)
-        # Who knows no cluster may have lost its folder, and have promised by these clocks before.
+        # A node with no cluster on record may have lost its state folder after granting leases
+        # under this timing.
         if now < self.views.waits_until_s or self.record.cluster is None:
             self.views.wait_until(self._born_s + welcome.timing.outlast_s)
         if welcome.timing != self.record.timing and self.views.adopted is not None:
@@ -308,9 +320,7 @@ class AgentCore:
         return [*self.storage.welcomed(), *storage_move_dispatch.again(self.vms)]
 
     def _silent_s(self) -> float:
-        """When the leader will have been silent for too long; one that never welcomed this agent
-        owes it nothing.
-        """
+        """Return when the leader times out, or infinity if no leader has welcomed this agent."""
         if self._leader is None:
             return FOREVER
         return self._silence.since_s + silence_max_s(self.record.timing)
@@ -319,7 +329,9 @@ class AgentCore:
         if not self._silence.is_over(self._silent_s(), now, self.record.timing.delay_s):
             return []
         silent_s = silence_max_s(self.record.timing)
-        return self._hang_up(f"The leader of term {self._leader} was silent for {silent_s:g} s.")
+        return self._hang_up(
+            f"No message from the leader of term {self._leader} for {silent_s:g} s."
+        )
 
     def _hang_up(self, reason: str) -> Outcome:
         self._lose_leader()
@@ -333,7 +345,7 @@ class AgentCore:
     def is_welcome(self) -> bool:
         return self._leader is not None
 
-    # ---- views and lease
+    # ---- Views and lease
 
     def _view_proposed(self, term: Term, view: View, now: float) -> Outcome:
         verdict = self.views.propose(term, view, self.heartbeats.promises, self._is_brand_new)
@@ -343,11 +355,13 @@ class AgentCore:
             case Verdict.ADOPTED:
                 return [SendToCoordinator(self._view_acked())]
             case Verdict.LEFT_OUT | Verdict.NOT_IN_YET:
-                # A leader shows a view to its members and to those whom it left out, and to nobody
-                # else: this life was in one that held, even if its word of that never came.
-                return self._leave(f"View {view.number} leaves {self.incarnation} out.")
+                # A leader sends a view only to its members and to those it removed. So this
+                # incarnation was in a committed view, even if it was never notified of that.
+                return self._leave(f"View {view.number} excludes {self.incarnation}.")
             case Verdict.DIFFERS:
-                return [Log("error", f"View {view.number} is not the one that was acknowledged.")]
+                return [
+                    Log("error", f"View {view.number} differs from the one that was acknowledged.")
+                ]
             case Verdict.OLD:
                 return []
 
@@ -361,13 +375,14 @@ class AgentCore:
         self.heartbeats.live_by(view, self._cluster_id(), self.record.timing, now)
         record = replace(self.record, view=view.number, votes=view.votes)
         names = ", ".join(member.node for member in view.members)
-        note = Log("info", f"Living by view {view.number}: {names}.")
+        note = Log("info", f"Adopted view {view.number}: {names}.")
         lived = [*self._persist(record), *self.storage.live_by(view), note]
         return [*lived, SendToCoordinator(self._view_acked()), *self.attempts.live_by(view, now)]
 
     def _off_s(self) -> float:
-        """When guests that are paused for want of a lease are turned off. A node without guests has
-        nothing to turn off, and waits for a quorum as it is.
+        """Return when guests that are paused for lack of a lease are turned off.
+
+        A node without guests has no such deadline and waits for quorum indefinitely.
         """
         if not self.vms.has_guests:
             return FOREVER
@@ -388,7 +403,7 @@ class AgentCore:
         self.record = record
         return [Persist(record)]
 
-    # ---- the witness
+    # ---- Witness
 
     def _witness_answered(self, event: WitnessEvent, now: float) -> Outcome:
         view, reason = self.views.adopted, ""
@@ -408,14 +423,16 @@ class AgentCore:
         return []
 
     def _put_witness(self, out: list[Action], now: float) -> None:
-        """Whoever leads, or wants to, hears of each change, welcomed or not."""
+        """Report a changed witness status to the connected coordinator, even before its
+        `Welcome`.
+        """
         status = self.carrier.status(now)
         if self._is_over or not self._is_linked or status is None or status == self._witness_told:
             return
         self._witness_told = status
         out.append(SendToCoordinator(self._witness_changed(status)))
 
-    # ---- reports to the coordinator
+    # ---- Reports to the coordinator
 
     def _cluster_id(self) -> ClusterId:
         return self.record.cluster or NO_CLUSTER
@@ -461,7 +478,7 @@ class AgentCore:
 
     def _view_acked(self) -> ViewAcked:
         view = self.views.adopted
-        assert view is not None, "only what it lives by is acknowledged"
+        assert view is not None, "only an adopted view is acknowledged"
         with_witness = self.carrier.vouches_for(view)
         term = self.record.highest_term
         return ViewAcked(self._cluster_id(), term, self.incarnation, view.number, with_witness)
@@ -472,7 +489,7 @@ class AgentCore:
         )
 
     def _vm_report(self, word: Started | Stopped) -> VmStarted | VmStopped:
-        """Put what the coordinator has to hear of a VM into words."""
+        """Build the coordinator message for a VM that started or stopped."""
         cluster, term, incarnation = self._cluster_id(), self.record.highest_term, self.incarnation
         match word:
             case Started(vm, epoch):
@@ -481,7 +498,7 @@ class AgentCore:
                 return VmStopped(cluster, term, incarnation, vm, epoch, reason, saved)
 
     def _attempt_context(self, vm: VmName) -> NodeContext:
-        """What the machines of attempts may know of their node."""
+        """Return the node state that the migration state machines need."""
         found = self.vms.vms.get(vm)
         return NodeContext(
             self._cluster_id(),
@@ -496,7 +513,7 @@ class AgentCore:
         )
 
     def _address_reports(self, outcome: Outcome) -> list[Action]:
-        """Put what the coordinator has to hear of VMs and disks into words."""
+        """Turn VM and disk reports into messages stamped with the cluster, term and incarnation."""
         out: list[Action] = []
         for item in outcome:
             match item:
@@ -513,7 +530,7 @@ class AgentCore:
                     out.append(item)
         return out
 
-    # ---- queries, which a node answers even if it is in no cluster
+    # ---- Queries, which are answered even if the node is in no cluster
 
     def _answer_query(self, question: Question) -> Outcome:
         match question:
@@ -526,7 +543,10 @@ class AgentCore:
         return [TakeMeasure(question, self.config.node, self._services(), seen, self._used_disks())]
 
     def _set_up(self, order: ChangeInstallation) -> Outcome:
-        """On disk before it is told. A member keeps the feature, whoever orders otherwise."""
+        """Change the installation and persist it before replying.
+
+        A cluster member ignores a request to remove the clustering feature.
+        """
         before = self._installation()
         keeps_it = self.record.cluster is not None and order.clustering is False
         after = before.changed(None if keeps_it else order.clustering, dict(order.ways))
@@ -538,7 +558,7 @@ class AgentCore:
         return [Persist(self.record), told]
 
     def _used_disks(self) -> frozenset[DiskId]:
-        """Those of the cluster, and the one on which its witness lies."""
+        """Return the cluster's disks, including the witness disk."""
         used = {disk for disk, here in self.storage.disks.items() if here.is_used}
         votes = self.record.votes
         if votes is not None and votes.witness is not None:
@@ -546,7 +566,7 @@ class AgentCore:
         return frozenset(used)
 
     def _services(self) -> Listing:
-        """What others find here, and how this node finds the pages that guests write."""
+        """List this node's ports and its dirty page tracking method."""
         endpoint = self.config.endpoint
         rows = [
             ("heartbeats", f"UDP port {endpoint.heartbeat_port}"),

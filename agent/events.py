@@ -1,4 +1,4 @@
-"""What can happen to an agent. Facts, in the past tense; `Tick` is the time it had asked for."""
+"""Events that the I/O layer passes to `AgentCore.handle`."""
 
 from dataclasses import dataclass
 
@@ -23,42 +23,42 @@ from protocol.names import AttemptId, Epoch, NetworkName, VmName
 
 @dataclass(frozen=True, slots=True)
 class Tick:
-    """Time has passed."""
+    """The time returned by `AgentCore.wake_at` has been reached."""
 
 
 @dataclass(frozen=True, slots=True)
 class LinkUp:
-    """The control link to a coordinator stands."""
+    """The control link to a coordinator is connected."""
 
 
 @dataclass(frozen=True, slots=True)
 class LinkDown:
-    """The control link is gone; whatever was said last may or may not have arrived."""
+    """The control link was lost. The last messages sent may or may not have arrived."""
 
     reason: str
 
 
 @dataclass(frozen=True, slots=True)
 class MessageReceived:
-    """The coordinator said `message`."""
+    """A message from the coordinator."""
 
     message: ToAgent
 
 
 @dataclass(frozen=True, slots=True)
 class BeatReceived:
-    """A heartbeat or an answer came in on `network`."""
+    """A heartbeat or heartbeat reply arrived on `network`."""
 
     network: NetworkName
     message: HeartbeatMessage
 
 
-# ---- the witness; `begun_at` is that of the action which it answers
+# ---- Witness; `begun_at` identifies the action that the event completes
 
 
 @dataclass(frozen=True, slots=True)
 class WitnessRead:
-    """The witness's newest version is `version`; 0 and None if nobody ever wrote to it."""
+    """The witness's newest version and record; 0 and None if it was never written."""
 
     version: int
     record: WitnessRecord | None
@@ -67,7 +67,7 @@ class WitnessRead:
 
 @dataclass(frozen=True, slots=True)
 class WitnessWritten:
-    """`ok`: the record replaced `version`, and is the next one. Otherwise somebody else wrote."""
+    """Result of a compare-and-swap on `version`. `ok` is False if another node wrote first."""
 
     version: int
     ok: bool
@@ -76,25 +76,25 @@ class WitnessWritten:
 
 @dataclass(frozen=True, slots=True)
 class WitnessFailed:
-    """The witness could not be read or written, or did not answer; a write may still be done."""
+    """A witness read or write failed or timed out. A write may still take effect."""
 
     reason: str
     begun_at: float
 
 
-# ---- the copy of the database beside it; `order` is the action that it answers
+# ---- Database copy on the witness; `order` is the action that the event completes
 
 
 @dataclass(frozen=True, slots=True)
 class CopyStored:
-    """The copy of the database is on the disk, or a newer one is."""
+    """This database copy, or a newer one, is on the disk."""
 
     order: StoreCopy
 
 
 @dataclass(frozen=True, slots=True)
 class CopyFetched:
-    """The newest copy that the disk has, if it has one."""
+    """The newest database copy on the disk, if there is one."""
 
     order: FetchCopy
     copy: DatabaseCopy | None
@@ -102,7 +102,7 @@ class CopyFetched:
 
 @dataclass(frozen=True, slots=True)
 class CopyFailed:
-    """A copy could not be kept or read, or not in time; one to be kept may come to be there yet."""
+    """Storing or reading a copy failed or timed out. A store may still take effect."""
 
     order: StoreCopy | FetchCopy
     reason: str
@@ -113,14 +113,16 @@ class CopyFailed:
 
 @dataclass(frozen=True, slots=True)
 class VmCreated:
-    """Memory is there and filled, the worker waits with the holds it was created with."""
+    """The memory is allocated and filled, and the worker is waiting with its initial pause
+    reasons.
+    """
 
     vm: VmName
 
 
 @dataclass(frozen=True, slots=True)
 class VmFailed:
-    """The VM could not be created, or its worker ended by itself. Nothing of it is left."""
+    """The VM could not be created, or its worker exited. Its resources have been freed."""
 
     vm: VmName
     reason: str
@@ -128,8 +130,9 @@ class VmFailed:
 
 @dataclass(frozen=True, slots=True)
 class GuestPaused:
-    """The guest stopped at an instruction boundary after `steps` steps; `pause_s` after it was
-    asked to. `unanswered` requests to its disk are still under way: GuestSettled follows.
+    """The guest paused at an instruction boundary after `steps` steps, `pause_s` after the request.
+
+    If `unanswered` disk requests are still in flight, `GuestIoDrained` follows.
     """
 
     vm: VmName
@@ -140,14 +143,14 @@ class GuestPaused:
 
 @dataclass(frozen=True, slots=True)
 class GuestSettled:
-    """The guest stands still, its disk has answered all, and the answers lie in its pages."""
+    """All disk requests of the paused guest have completed, and their results are in its memory."""
 
     vm: VmName
 
 
 @dataclass(frozen=True, slots=True)
 class DiskStuck:
-    """A request to the VM's disk failed, and will be tried again until it succeeds."""
+    """A request to the VM's disk failed and will be retried until it succeeds."""
 
     vm: VmName
     reason: str
@@ -155,14 +158,14 @@ class DiskStuck:
 
 @dataclass(frozen=True, slots=True)
 class DiskFlows:
-    """The VM's disk answers again."""
+    """The VM's disk is responding again."""
 
     vm: VmName
 
 
 @dataclass(frozen=True, slots=True)
 class DiskGone:
-    """A request to the VM's disk failed, and none will ever succeed in this life of VM or node."""
+    """A request to the VM's disk failed, and none can succeed until the VM or the node restarts."""
 
     vm: VmName
     reason: str
@@ -170,8 +173,9 @@ class DiskGone:
 
 @dataclass(frozen=True, slots=True)
 class DiskRefused:
-    """A request came under `epoch` while the guest stands still for an attempt: it was not begun.
-    Of many in one attempt the first.
+    """A disk request under `epoch` was rejected because the guest is paused for a migration.
+
+    Only the first such request of an attempt is reported.
     """
 
     vm: VmName
@@ -181,7 +185,7 @@ class DiskRefused:
 
 @dataclass(frozen=True, slots=True)
 class StorageCopied:
-    """So much of the VM's disks is in the new place, too; writes go to both."""
+    """Progress of a storage migration. Writes go to both locations."""
 
     vm: VmName
     move: int
@@ -191,7 +195,7 @@ class StorageCopied:
 
 @dataclass(frozen=True, slots=True)
 class StorageStands:
-    """The new place has all that the old one has, its configuration, too, on stable storage."""
+    """The new location has all data and the configuration on stable storage."""
 
     vm: VmName
     move: int
@@ -199,7 +203,7 @@ class StorageStands:
 
 @dataclass(frozen=True, slots=True)
 class MirrorFailed:
-    """The new place cannot be made, or does not take a write: the guest waits for that write."""
+    """The new location cannot be created or rejected a write. The guest waits for that write."""
 
     vm: VmName
     move: int
@@ -208,7 +212,7 @@ class MirrorFailed:
 
 @dataclass(frozen=True, slots=True)
 class GuestResumed:
-    """The guest runs again: it began its first step `ago_s` before this was heard."""
+    """The guest is running again; its first step began `ago_s` before this event."""
 
     vm: VmName
     ago_s: float = 0.0
@@ -216,14 +220,14 @@ class GuestResumed:
 
 @dataclass(frozen=True, slots=True)
 class VmDestroyed:
-    """Worker and memory are gone."""
+    """The worker has exited and the memory is released."""
 
     vm: VmName
 
 
 @dataclass(frozen=True, slots=True)
 class GuestObserved:
-    """A look at a guest that runs or waits, for reports."""
+    """A sample of a running or paused guest, for reports."""
 
     vm: VmName
     running: bool
@@ -236,7 +240,7 @@ class GuestObserved:
 
 @dataclass(frozen=True, slots=True)
 class Connected:
-    """All streams to the target stand on `network`, and the target has greeted on each."""
+    """All streams to the target are connected on `network` and have completed the handshake."""
 
     attempt: AttemptId
     network: NetworkName
@@ -244,7 +248,7 @@ class Connected:
 
 @dataclass(frozen=True, slots=True)
 class PagesMoved:
-    """A pass is under way, and so many of its pages have left by now."""
+    """`pages` pages of the current round have been sent so far."""
 
     attempt: AttemptId
     pages: int
@@ -252,7 +256,7 @@ class PagesMoved:
 
 @dataclass(frozen=True, slots=True)
 class RoundSent:
-    """A pass is on its way: all its pages were handed to the network."""
+    """All pages of a round were handed to the network."""
 
     attempt: AttemptId
     record: RoundRecord
@@ -260,9 +264,7 @@ class RoundSent:
 
 @dataclass(frozen=True, slots=True)
 class LastPagesSent:
-    """S9 is on its way: the last pages and the memory's digest (empty when not verified), guest
-    paused.
-    """
+    """The paused guest's last pages were sent (S9). `digest` is empty without verification."""
 
     attempt: AttemptId
     record: RoundRecord
@@ -272,7 +274,7 @@ class LastPagesSent:
 
 @dataclass(frozen=True, slots=True)
 class PeerSaid:
-    """The other end of a migration said `message` on stream 0."""
+    """The migration peer sent `message` on the control stream."""
 
     attempt: AttemptId
     message: MigrationMessage
@@ -280,7 +282,7 @@ class PeerSaid:
 
 @dataclass(frozen=True, slots=True)
 class PeerLost:
-    """The connection to the other end could not be made on any network, or broke."""
+    """The peer could not be reached on any network, or the connection failed for good."""
 
     attempt: AttemptId
     reason: str
@@ -291,14 +293,14 @@ class PeerLost:
 
 @dataclass(frozen=True, slots=True)
 class ReserveDone:
-    """S3: memory is populated and a worker waits, paused by the attempt's hold."""
+    """The reservation (S3) is complete: memory is populated and a paused worker is waiting."""
 
     attempt: AttemptId
 
 
 @dataclass(frozen=True, slots=True)
 class ReserveFailed:
-    """S3 could not be done; nothing of it is left."""
+    """The reservation (S3) failed and was rolled back."""
 
     attempt: AttemptId
     reason: str
@@ -306,14 +308,14 @@ class ReserveFailed:
 
 @dataclass(frozen=True, slots=True)
 class SourceConnected:
-    """All streams of the source stand; each showed the attempt's token."""
+    """All streams from the source are connected, and each presented the attempt's token."""
 
     attempt: AttemptId
 
 
 @dataclass(frozen=True, slots=True)
 class RoundLanded:
-    """All pages of `round` are in memory, on all streams."""
+    """All pages of `round` have arrived on all streams and are in memory."""
 
     attempt: AttemptId
     round: int
@@ -322,7 +324,7 @@ class RoundLanded:
 
 @dataclass(frozen=True, slots=True)
 class MemoryDigested:
-    """The digest of this end's own pages."""
+    """The digest of this side's memory."""
 
     attempt: AttemptId
     digest: bytes
@@ -331,14 +333,14 @@ class MemoryDigested:
 
 @dataclass(frozen=True, slots=True)
 class StorageDone:
-    """S10: the VM's disks are open here."""
+    """The VM's disks are open on this node (S10)."""
 
     attempt: AttemptId
 
 
 @dataclass(frozen=True, slots=True)
 class StorageFailed:
-    """S10: the VM's disks could not be opened here."""
+    """The VM's disks could not be opened on this node (S10)."""
 
     attempt: AttemptId
     reason: str
@@ -346,7 +348,7 @@ class StorageFailed:
 
 @dataclass(frozen=True, slots=True)
 class Answered:
-    """A question was looked into, or could not be: either way that is the answer."""
+    """The reply to a query, whether it succeeded or failed."""
 
     answer: Reply
 

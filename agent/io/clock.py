@@ -1,18 +1,19 @@
-"""The clock that an agent and its workers live by: this machine's CLOCK_BOOTTIME, or one of a lab.
+"""The clock of an agent and its workers: CLOCK_BOOTTIME, optionally with simulated drift.
 
-Crystals differ, so leases are made for clocks that run a little fast or slow. On one machine all
-run alike; a lab therefore may give a node a page that says how its clock runs:
+Leases are designed to tolerate clocks that run slightly fast or slow. All nodes on one machine
+share a clock, so a lab can give each node a shared page that describes its drift:
 
 ```text
-byte  0   how many lines there are: the last one holds   lab, while the agent runs
-      8   since     CLOCK_BOOTTIME from which on it was so, ns
-     16   shown     what the node's clock showed then, ns
-     24   rate      how fast it ran from then on, as a double
-     32   the next line
+byte  0   number of entries; the last one applies (the lab appends while the agent runs)
+      8   since   CLOCK_BOOTTIME at which the entry took effect, ns
+     16   shown   the node's clock at that moment, ns
+     24   rate    the clock's rate from then on, as a double
+     32   the next entry
 ```
 
-A line never changes once it counts, so nobody reads half of one, and what the clock has shown can
-be told for ever. It never jumps. Whoever is forked after `follow` goes by the same page.
+An entry is immutable once it is counted, so readers never see a partial one, and past readings can
+always be converted. The clock never jumps. Processes forked after `use_clock_page` use the same
+page.
 """
 
 import mmap
@@ -28,7 +29,10 @@ LINES_MAX = (_PAGE_BYTES - _FIRST_LINE) // _LINE.size
 
 
 class ClockPage:
-    """How one node's clock runs; the lab may turn it, the node only reads."""
+    """The shared page that describes one node's clock.
+
+    The lab writes it; the node only reads it.
+    """
 
     def __init__(self, path: Path, *, is_turned: bool = False) -> None:
         access = mmap.ACCESS_WRITE if is_turned else mmap.ACCESS_READ
@@ -37,7 +41,9 @@ class ClockPage:
 
     @classmethod
     def create(cls, path: Path, rate: float) -> "ClockPage":
-        """For a node that has not begun: it shows what this machine's does, and runs at `rate`."""
+        """Create the page for a node that has not started yet, with its clock set to the
+        machine's.
+        """
         path.write_bytes(bytes(_PAGE_BYTES))
         made, now_ns = cls(path, is_turned=True), machine_clock.boottime_ns()
         made._add(now_ns, now_ns, rate)
@@ -52,12 +58,12 @@ class ClockPage:
         return self._page[0]
 
     def shown_ns(self, now_ns: int) -> int:
-        """What it shows when CLOCK_BOOTTIME is `now_ns`."""
+        """Return the node's clock reading when CLOCK_BOOTTIME is `now_ns`."""
         since_ns, shown_ns, rate = self._line(self._page[0] - 1)
         return shown_ns + round((now_ns - since_ns) * rate)
 
     def true_s(self, shown_s: float) -> float:
-        """What CLOCK_BOOTTIME was, or will be, when it shows that; both in seconds."""
+        """Convert a past or future reading of the node's clock to CLOCK_BOOTTIME, in seconds."""
         for number in reversed(range(self.lines)):
             since_ns, began_ns, rate = self._line(number)
             if shown_s >= began_ns / 1e9:
@@ -65,9 +71,9 @@ class ClockPage:
         return shown_s
 
     def turn(self, rate: float) -> None:
-        """From now on it runs at another rate. ValueError if it was turned too often."""
+        """Change the clock's rate from now on. Raises `ValueError` if the page is full."""
         if self.lines == LINES_MAX:
-            raise ValueError(f"a clock can be turned {LINES_MAX - 1} times, and this one was")
+            raise ValueError(f"a clock's rate can be changed at most {LINES_MAX - 1} times")
         now_ns = machine_clock.boottime_ns()
         self._add(now_ns, self.shown_ns(now_ns), rate)
 
@@ -88,17 +94,17 @@ _followed: ClockPage | None = None
 
 
 def follow(path: Path) -> None:
-    """This process, and all that it forks, live by the clock of that page."""
+    """Make this process, and those it forks later, use the clock page at `path`."""
     global _followed
     _followed = ClockPage(path)
 
 
 def boottime_ns() -> int:
-    """Nanoseconds since boot, suspended ones included: the clock of leases."""
+    """Return nanoseconds since boot, including time in suspend. Leases use this clock."""
     now_ns = machine_clock.boottime_ns()
     return now_ns if _followed is None else _followed.shown_ns(now_ns)
 
 
 def boottime() -> float:
-    """The same in seconds."""
+    """Return `boottime_ns()` in seconds."""
     return boottime_ns() / 1e9

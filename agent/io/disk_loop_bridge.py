@@ -1,4 +1,4 @@
-"""The agent's side of the disk loop: actions go over, events come back, in their order."""
+"""Bridge between the agent's event loop and the disk loop. Actions and events keep their order."""
 
 import asyncio
 from collections.abc import Callable
@@ -20,8 +20,9 @@ from protocol.names import Incarnation, NetworkName, VolumeName
 
 
 class DiskDoor:
-    """Outlives the lives of the node: one thread, one port, and for each life its own sessions with
-    the disks.
+    """Owner of the disk thread and the CSV port, which outlive the node's incarnations.
+
+    Each incarnation gets new iSCSI sessions.
     """
 
     def __init__(
@@ -38,7 +39,10 @@ class DiskDoor:
         self.trials = None if make_trials is None else make_trials(self.thread)
         self.volumes = Volumes(self._use_of)
         self.lease_end_s = 0.0
-        """Until when the owner may serve; written by the agent's loop, read by the other."""
+        """Until when this node may serve as volume owner.
+
+        Written by the agent's loop, read by the disk loop.
+        """
 
         self._folders = VolumeFolders(state)
         self._addresses = addresses
@@ -50,15 +54,15 @@ class DiskDoor:
         self._life: NodeDisks | None = None
         self._of: Incarnation | None = None
 
-    # ---- on the agent's loop
+    # ---- On the agent's loop
 
     async def open(self, csv_port: int) -> int:
-        """Begin the thread and listen; `Refused` if the port is in use. Returns the port."""
+        """Start the thread, listen and return the port. Raises `Refused` if the port is in use."""
         self.thread.start()
         return await self.thread.run(self._open(csv_port))
 
     def watch(self, broken: Callable[[Exception], None]) -> None:
-        """`broken` hears on this loop of a broken promise on the other."""
+        """Call `on_error` on this loop if the disk loop fails with an unexpected exception."""
         agents = asyncio.get_running_loop()
 
         def said(error: Exception) -> None:
@@ -68,7 +72,7 @@ class DiskDoor:
         self.thread.watch(said)
 
     def begin(self, me: Incarnation, feed: Callable[[DiskEvent], None]) -> None:
-        """A new life of the node; `feed` is called on this loop, and only while it lasts."""
+        """Start an incarnation. `feed` is called on this loop until the incarnation ends."""
         agents, self._of = asyncio.get_running_loop(), me
         if self.witnesses is not None:
             self.witnesses.begin(me)
@@ -87,7 +91,7 @@ class DiskDoor:
         self.thread.soon(lambda: self._go(action))
 
     async def end_life(self) -> None:
-        """Nothing of this life goes to any disk afterwards, and nothing of it is heard."""
+        """End the incarnation. Afterwards it issues no disk I/O and delivers no events."""
         self._of = None
         await self.thread.run(self._end())
 
@@ -97,7 +101,7 @@ class DiskDoor:
             await self.thread.run(self._close())
         await self.thread.stop()
 
-    # ---- on the disk loop
+    # ---- On the disk loop
 
     async def _open(self, csv_port: int) -> int:
         return await self._server.listen(dict.fromkeys(self._addresses.values()), csv_port)

@@ -1,4 +1,4 @@
-"""From an agent's options to its way to the disks of a SAN."""
+"""Setup of the agent's SAN access from its command-line options."""
 
 import argparse
 import json
@@ -18,7 +18,7 @@ from protocol.names import NetworkName
 def chosen_disks(
     chosen: argparse.Namespace, state: Path, addresses: dict[NetworkName, str]
 ) -> DiskDoor:
-    """`Refused` if the file of the CHAP secret is off."""
+    """Create the disk loop bridge. Raises `Refused` if the CHAP file is unreadable or invalid."""
     credentials = None if chosen.chap_file is None else _credentials(chosen.chap_file)
     account = Account(chosen.initiator, chosen.target, credentials)
     portals = [Portal(host, port, local) for local, host, port in chosen.portals]
@@ -38,5 +38,5 @@ def _credentials(path: Path) -> Credentials:
         return Credentials(str(words["name"]), str(words["secret"]).encode())
     except (OSError, ValueError, KeyError, TypeError) as error:
         raise Refused(
-            f"{path} cannot be used ({error!r}); it must be JSON with a name and a secret"
+            f"invalid CHAP file {path} ({error!r}): expected JSON with a name and a secret"
         ) from error

@@ -1,4 +1,7 @@
-"""Carries out what the agent's core wants, and tells it what happens. Decides nothing."""
+"""The agent's I/O driver: executes the core's actions and feeds it events.
+
+It makes no decisions.
+"""
 
 import asyncio
 import math
@@ -48,14 +51,15 @@ from protocol.names import AttemptId, Incarnation, NetworkName, VmName
 if TYPE_CHECKING:
     from agent.io.disk_loop_bridge import DiskDoor
 
-NO_WARM_PARENT = "The warm parent of the VM workers has ended: this node can run no VM any more."
+NO_WARM_PARENT = "The fork server for VM workers has exited: this node can no longer run VMs."
 
 
 class Driver:
-    """One agent process. `listen` takes the ports, `run` lives until it is told to stop.
+    """The I/O layer of one agent process. Call `listen` to bind the ports, then `run`.
 
-    All state changes happen in `_feed`, on the event loop, one event at a time. A broken promise of
-    the core (AssertionError) ends the program, and its guests with it: that is the safe way out.
+    All state changes happen in `_feed`, on the event loop, one event at a time. If the core raises
+    an exception, such as a violated invariant, the process exits and its guests stop with it
+    (fail-stop).
     """
 
     def __init__(
@@ -122,13 +126,16 @@ class Driver:
         self._is_stopping = False
 
     async def listen(self, heartbeat_port: int, migration_port: int) -> tuple[int, int]:
-        """Take the ports on all networks; returns which they are. `Refused` if one is in use."""
+        """Bind both ports on all networks and return their numbers.
+
+        Raises `Refused` if one is in use.
+        """
         await self._beats.listen(self._addresses, heartbeat_port)
         self._target.listen(self._addresses, migration_port)
         return self._beats.port, self._target.port
 
     async def run(self, config: AgentConfig, stop: asyncio.Event) -> None:
-        """Be the node that `config` says, until `stop` is set or something breaks."""
+        """Run the node until `stop` is set or a fatal error occurs."""
         self._fault = asyncio.get_running_loop().create_future()
         self._warm.watch(lambda: self._break(NotReady(NO_WARM_PARENT)))
         if self._disks is not None:
@@ -160,7 +167,7 @@ class Driver:
     async def _until(self, stop: asyncio.Event) -> None:
         await stop.wait()
 
-    # ---- events
+    # ---- Events
 
     def _begin(self, config: AgentConfig) -> None:
         incarnation = Incarnation(f"{config.node}-{uuid.uuid4().hex}")
@@ -173,7 +180,10 @@ class Driver:
         self._set_alarm()
 
     def _feed(self, event: Event) -> None:
-        """The one door. After a fault, or between two incarnations, nobody is there to hear."""
+        """Pass an event to the core.
+
+        Events are dropped after a fatal error and between incarnations.
+        """
         if self._core is None:
             return
         try:
@@ -185,7 +195,7 @@ class Driver:
             self._break(fault)
 
     def _break(self, fault: Exception) -> None:
-        """End the program, and with it every guest here."""
+        """End the process, and with it all guests on this node."""
         self._core = None
         if self._fault is not None and not self._fault.done():
             self._fault.set_exception(fault)
@@ -201,7 +211,7 @@ class Driver:
             self._alarm = None
         self._alarm_s = wake_s
         if wake_s != float("inf"):
-            # The loop counts in whole ms and cuts off the rest: too early, it would ring in vain.
+            # Round up: the loop truncates to whole milliseconds and would fire too early.
             left_s = math.ceil(max(0.0, wake_s - boottime()) * 1000) / 1000
             self._alarm = asyncio.get_running_loop().call_later(left_s, self._ring)
 
@@ -210,7 +220,7 @@ class Driver:
         if self._core is not None and boottime() >= self._core.wake_at():
             self._feed(Tick())
         else:
-            self._set_alarm()  # timers of the loop may ring a little early
+            self._set_alarm()  # loop timers can fire slightly early
 
     def _spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         job = self._group.create_task(work)
@@ -218,7 +228,7 @@ class Driver:
         job.add_done_callback(self._jobs.discard)
         return job
 
-    # ---- actions
+    # ---- Actions
 
     def _perform(self, wanted: Sequence[Action]) -> None:
         for action in wanted:
@@ -240,8 +250,8 @@ class Driver:
             case actions.SendToCoordinator(message):
                 self._link.tell(message)
             case actions.Persist(record):
-                # On the loop and not beside it: what follows must not begin before this is on
-                # disk, and terms and views change seldom.
+                # Synchronous on purpose: later actions must not start before the record is on disk,
+                # and terms and views rarely change.
                 self._state.keep(record)
             case actions.CloseLink(reason):
                 self._log.info("hang-up", reason=reason)
@@ -252,10 +262,10 @@ class Driver:
             case actions.Rejoin(reason):
                 self._log.warning("incarnation-over", reason=reason)
                 self._set_lease(0.0)
-                assert self._core is not None, "only a core leaves"
+                assert self._core is not None, "only a running core can rejoin"
                 self._group.create_task(self._rejoin(self._core.config))
             case _ if isinstance(action, DiskAction):
-                if self._disks is not None:  # without a way to disks there is nothing to be done
+                if self._disks is not None:  # the node may have no SAN
                     self._disks.go(action)
             case _:
                 self._do_with_vm(action)
@@ -334,7 +344,7 @@ class Driver:
             case _ if isinstance(action, PullAction):
                 self._do_with_pull(action)
             case _:
-                raise AssertionError(f"nobody carries out {type(action).__name__}")
+                raise AssertionError(f"no handler for {type(action).__name__}")
 
     def _do_with_pull(self, action: PullAction) -> None:
         match action:
@@ -357,7 +367,10 @@ class Driver:
                 self._target.pull(attempt)
 
     def _close(self, attempt: AttemptId) -> None:
-        """End its streams; a VM that goes next keeps its memory until they have ended."""
+        """Close the attempt's streams.
+
+        If the VM is destroyed next, its memory is freed after that.
+        """
         vm = self._vm_of.pop(attempt, None)
         for side in (self._source, self._target):
             closing = side.close(attempt)
@@ -377,11 +390,11 @@ class Driver:
         await asyncio.gather(*closing, return_exceptions=True)
         await self._vms.destroy(vm, moved)
 
-    # ---- ends
+    # ---- Shutdown
 
     async def _end_all(self) -> None:
-        """Nothing of this incarnation is left afterwards: no VM, no stream, and no job of theirs
-        that could still say something.
+        """End the incarnation: stop all VMs and streams and wait for every task that could emit an
+        event.
         """
         self._core = None
         self._set_lease(0.0)

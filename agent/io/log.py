@@ -1,6 +1,6 @@
-"""What an agent says on stderr: a line for each thing that has happened, with its fields.
+"""Structured logging to stderr: one line per event, with key=value fields.
 
-structlog would bring all of rich along, which every node of a lab then holds: 5.5 MiB each.
+structlog is not used because it imports rich, which costs 5.5 MiB in every node of a lab.
 """
 
 import sys
@@ -13,7 +13,7 @@ _NEEDS_QUOTES = frozenset(" \t\n\r=\"'")
 
 
 class Log:
-    """`fields` are those of every line of it."""
+    """A logger that adds `fields` to every line."""
 
     def __init__(self, **fields: Any) -> None:
         self._fields = fields
@@ -37,7 +37,7 @@ class Log:
 
 
 def line_of(level: str, event: str, fields: dict[str, Any]) -> str:
-    """For people and for grep: always one line, its fields in the order of their names."""
+    """Format an event as a single line, with its fields sorted by name."""
     words = " ".join(f"{name}={_shown(value)}" for name, value in sorted(fields.items()))
     return f"[{level:9}] {_shown(event) if chr(10) in event else event:30} {words}".rstrip()
 

@@ -1,6 +1,6 @@
-"""Keeps an agent from growing by what its migrations have freed (mallopt(3), malloc_trim(3)).
+"""Allocator tuning that returns the buffers of finished migrations (mallopt(3), malloc_trim(3)).
 
-Both calls are glibc's; with another C library nothing is done.
+Both calls are specific to glibc; with another C library these functions do nothing.
 """
 
 import ctypes
@@ -11,16 +11,16 @@ _libc = ctypes.CDLL(None)
 
 
 def share_among_threads() -> None:
-    """What one thread frees the next can use; to be called before there is a second.
+    """Make all threads share one malloc arena. Call this before starting a second thread.
 
-    Else each has a heap of its own. Passes go to whichever thread is free, so in time every one of
-    them would keep the buffers of a pass.
+    Rounds run on whichever thread is free, so with per-thread arenas every thread would eventually
+    retain a round's buffers.
     """
     if hasattr(_libc, "mallopt"):
         _libc.mallopt(_M_ARENA_MAX, 1)
 
 
 def trim() -> None:
-    """Give the kernel what is free; by itself the heap only shrinks from its end."""
+    """Return free heap memory to the kernel. Without this the heap shrinks only from its end."""
     if hasattr(_libc, "malloc_trim"):
         _libc.malloc_trim(ctypes.c_size_t(0))

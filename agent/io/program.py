@@ -1,4 +1,4 @@
-"""An agent as a program: from its options to a driver that lives until it is told to stop."""
+"""Agent process startup: build the driver from the parsed options and run it until a signal."""
 
 import argparse
 import asyncio
@@ -30,21 +30,22 @@ from protocol.names import Endpoint, NetworkName, NodeName
 from protocol.processors import PROCESSORS
 
 THREADS_MAX = 96
-"""A migration has up to four that wait for its other end, and a node may have 16. One that had to
-wait for another's would keep a guest standing.
+"""Each migration blocks up to four threads on its peer, and a node may run 16 migrations.
+
+Waiting for a free thread would prolong a guest's pause.
 """
 
 
 def run(chosen: argparse.Namespace, source: type[Source] | None = None) -> None:
-    """Be a node until SIGTERM. `ClusterError` or `ValueError` says why it could not be."""
+    """Run the node until SIGTERM or SIGINT. Raises `ClusterError` or `ValueError` on failure."""
     malloc.share_among_threads()
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))  # each VM takes a few descriptors
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))  # each VM needs several descriptors
     if chosen.clock is not None:
-        follow(chosen.clock)  # before the warm parent is forked, whose workers go by it, too
+        follow(chosen.clock)  # before the fork server starts, so that workers inherit the clock
     policies = with_plug_ins(chosen.policy_file)
     state = StateFolder(chosen.state_dir)
-    # Both fork, so they come before there is a loop or a thread.
+    # The tracker probe and the fork server both fork, so they must precede any loop or thread.
     tracker, why = choose_tracker(chosen.tracker)
     Log().info("tracker-chosen", tracker=tracker, why=why)
     warm = WarmParent.fork()
@@ -55,7 +56,7 @@ def run(chosen: argparse.Namespace, source: type[Source] | None = None) -> None:
 
 
 def _ready(fd: int | None, words: dict[str, object]) -> None:
-    """Tell whoever started this program that it is ready, once."""
+    """Write the ready line to `fd` and close it, or to stdout if there is no `fd`."""
     line = f"ready {json.dumps(words)}\n".encode()
     if fd is None:
         sys.stdout.buffer.write(line)
@@ -81,7 +82,7 @@ async def _live(
     coordinators = [(_own_address(addresses, at), at, port) for at, port in chosen.coordinators]
     beat_log = None if chosen.beat_log is None else chosen.beat_log / f"{chosen.node}.log"
     disks = None
-    if chosen.portals:  # a node without a SAN starts faster
+    if chosen.portals:  # lazy import: a node without a SAN starts faster
         from agent.io.disk_setup import chosen_disks
 
         disks = chosen_disks(chosen, state.path, addresses)
@@ -127,7 +128,7 @@ def _config(
     policies: Shelf,
     certificate: bytes,
 ) -> AgentConfig:
-    """The node that the options describe, listening at `endpoint`."""
+    """Build the agent's configuration from the options and the bound `endpoint`."""
     return AgentConfig(
         node=NodeName(chosen.node),
         endpoint=endpoint,
@@ -145,7 +146,7 @@ def _config(
 
 
 def _stopped() -> asyncio.Event:
-    """Is set when somebody ends this program."""
+    """Return an event that is set on SIGTERM or SIGINT."""
     stop = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, stop.set)
@@ -155,13 +156,13 @@ def _stopped() -> asyncio.Event:
 def _cables(
     vms: list[tuple[str, str, int]], addresses: dict[NetworkName, str]
 ) -> tuple[Cable, ...]:
-    """Where the adapters of VMs in these subnets are plugged in."""
+    """Return the relay tunnel for the VM NICs of each subnet."""
     return tuple(
         Cable(subnet, _own_address(addresses, host), host, port) for subnet, host, port in vms
     )
 
 
 def _own_address(addresses: dict[NetworkName, str], host: str) -> str:
-    """This node's address on the coordinator's network: the one that shares the longest prefix."""
+    """Return the local address that shares the longest prefix with `host`."""
     there = int(ipaddress.ip_address(host))
     return min(addresses.values(), key=lambda own: int(ipaddress.ip_address(own)) ^ there)

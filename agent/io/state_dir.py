@@ -1,4 +1,4 @@
-"""A node's state folder: what it must not forget, and the lock that keeps a second agent out."""
+"""A node's state folder: the persistent node record, and a lock that keeps a second agent out."""
 
 import fcntl
 import os
@@ -21,7 +21,7 @@ _INSTALLATION = _SHAPES.of(Installation)
 
 
 class StateFolder:
-    """Made with tight modes; held by this process until it ends, however it ends."""
+    """A state folder, private to the user and locked until this process exits, even by a crash."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -30,8 +30,8 @@ class StateFolder:
             self._lock = os.open(path / "agent.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         except OSError as error:
             raise Refused(
-                f"state folder {path} cannot be used ({error.strerror}); name a folder that this "
-                "user may write"
+                f"state folder {path} cannot be used ({error.strerror}); choose a folder that "
+                "this user can write to"
             ) from error
         try:
             fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -39,8 +39,8 @@ class StateFolder:
             holder = os.pread(self._lock, 20, 0).decode(errors="replace").strip() or "unknown"
             os.close(self._lock)
             raise Refused(
-                f"state folder {path} is in use by the agent with pid {holder}; "
-                "give each node a folder of its own"
+                f"state folder {path} is in use by the agent with pid {holder}; give each node a "
+                "separate folder"
             ) from None
         os.ftruncate(self._lock, 0)
         os.pwrite(self._lock, f"{os.getpid()}\n".encode(), 0)
@@ -49,18 +49,17 @@ class StateFolder:
         os.close(self._lock)
 
     def load(self) -> NodeRecord:
-        """What was kept last; a new folder knows nothing yet."""
+        """Return the stored record, or an empty one for a new folder."""
         try:
             return kept_in(self.path)
         except Exception as error:
             raise Refused(
-                f"{self.path / 'node.msgpack'} cannot be read ({error}); put it back as it was, or "
-                "remove the state folder once the cluster shows the node as Down, and start the "
-                "agent again"
+                f"{self.path / 'node.msgpack'} cannot be read ({error}); restore it, or remove "
+                "the state folder once the cluster shows the node as Down, then restart the agent"
             ) from error
 
     def keep(self, record: NodeRecord) -> None:
-        """Replace the record as a whole. It is on disk when this returns (file and folder)."""
+        """Replace the record atomically. Both the file and the folder are fsynced on return."""
         fresh = self.path / "node.msgpack.new"
         fd = os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
         try:
@@ -77,7 +76,7 @@ class StateFolder:
 
 
 def kept_in(folder: Path) -> NodeRecord:
-    """What a node has kept in its state folder, for whoever looks from outside, too."""
+    """Read a node's record without taking the lock, so that other processes can inspect it."""
     try:
         content = (folder / "node.msgpack").read_bytes()
     except FileNotFoundError:
@@ -100,8 +99,8 @@ def _to_plain(record: NodeRecord) -> dict[str, Any]:
 
 def _from_plain(plain: dict[str, Any]) -> NodeRecord:
     if plain["format"] != FORMAT:
-        raise ValueError(f"its format is {plain['format']}, and this agent knows {FORMAT}")
-    installation = plain.get("installation")  # older folders have none
+        raise ValueError(f"unsupported format {plain['format']}; this agent reads format {FORMAT}")
+    installation = plain.get("installation")  # absent in older records
     return NodeRecord(
         cluster=None if plain["cluster"] is None else ClusterId(plain["cluster"]),
         highest_term=Term(plain["highest_term"]),

@@ -1,9 +1,9 @@
-"""Which pages need not be watched for a while, since their guest writes them all the time.
+"""Detection of hot memory regions, which are left without write protection for a while.
 
-A guest pays a fault for each watched page that it writes first after a look. A stretch of memory
-that was written as a whole from one look to the next, twice in a row, will be again: it is left
-alone for the next looks, and counts as written. That may let a page travel once too often, and
-never too seldom.
+The guest takes a fault on its first write to each protected page after a scan. A region that was
+completely rewritten in two consecutive scan intervals will probably be rewritten again, so it is
+left unprotected for the next scans and reported as dirty. This may send a page unnecessarily, but
+never misses a write.
 """
 
 import math
@@ -13,34 +13,39 @@ import numpy as np
 from agent.memory.page_runs import PageMap, Runs, no_runs, runs_from_map, union
 
 STRETCH_PAGES = 512
-"""2 MiB, which is what one table of the kernel holds."""
+"""2 MiB, the range of one page table."""
 
 LOOKS_SPARED = 4
 
 SOON_S = 0.25
-"""Where looks are further apart faults are too few to matter, and the guest may do other things."""
+"""If scans are further apart, faults are too rare to matter and the guest's pattern may have
+changed.
+"""
 
 
 class HotPages:
-    """Of one VM. For each look: `warm`, then `spared`, then `looked`."""
+    """The hot regions of one VM. For each scan call `candidates`, `partition` and `record_scan`."""
 
     def __init__(self, pages: int) -> None:
         self._pages = pages
         self._warm: PageMap = np.zeros(pages // STRETCH_PAGES, np.bool_)
         self._looks_left = np.zeros(len(self._warm), np.uint8)
-        """For how many more looks each stretch is not watched."""
+        """For each region, the number of scans for which it stays unprotected."""
 
         self._looked_s = -math.inf
 
     def warm(self, now_s: float) -> Runs:
-        """What may be hot: if all of it was written again, it need not be watched from now on."""
+        """Return the regions that become hot if they have been completely rewritten again."""
         if now_s - self._looked_s > SOON_S:
             self._warm[:] = False
             self._looks_left[:] = 0
         return _pages_of(self._warm)
 
     def spared(self, written: Runs) -> tuple[Runs, Runs]:
-        """What is not watched until the next look, and what is; `written`: of the warm pages."""
+        """Return the (unprotected, protected) pages for the next interval.
+
+        `written`: the dirty pages among the candidates.
+        """
         self._looks_left[self._looks_left > 0] -= 1
         self._looks_left[self._warm & self._whole_in(written)] = LOOKS_SPARED
         spared = self._looks_left > 0
@@ -50,12 +55,12 @@ class HotPages:
         return _pages_of(spared), union(watched, rest if rest.pages else no_runs())
 
     def looked(self, written: Runs, now_s: float) -> None:
-        """All that was written since the look before, or counts so."""
+        """Record the pages that this scan reported as dirty."""
         self._warm = self._whole_in(written) & (self._looks_left == 0)
         self._looked_s = now_s
 
     def _whole_in(self, written: Runs) -> PageMap:
-        """The stretches of which every page is in the set."""
+        """Return a mask of the regions that lie entirely within `written`."""
         firsts = np.arange(len(self._warm)) * STRETCH_PAGES
         if len(written) == 0:
             return np.zeros(len(firsts), np.bool_)

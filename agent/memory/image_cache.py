@@ -1,9 +1,9 @@
-"""What a node still has of a VM that has left it: enough to say which pages need not come back.
+"""Page hashes and the budget for cached memory images of VMs that migrated away.
 
-A page is told by a hash of 128 bits, for which two different pages collide by chance once in 2^128;
-the checksum of its batch, another hash of the pages themselves, would have to collide as well
-before a wrong page stood. The hash is no secret and no match for somebody who wants collisions: a
-guest that makes some spoils its own memory and no other.
+When such a VM returns, pages that match the cached image are not sent. They are compared by a
+128-bit hash, with a collision probability of 2^-128, and the batch checksum would have to collide
+too before a wrong page was accepted. The hash is not cryptographic, but a guest that crafts
+collisions corrupts only its own memory.
 """
 
 from dataclasses import dataclass, field
@@ -19,7 +19,7 @@ from protocol.names import PAGE_BYTES, VmName
 HASH_BYTES = 16
 
 Hashes = NDArray[np.uint64]
-"""Two words for each page."""
+"""Two 64-bit words per page."""
 
 
 def hashes_of(content: Content) -> Hashes:
@@ -34,27 +34,29 @@ def table_bytes(vm_pages: int) -> int:
 
 
 def table_from(data: bytes | bytearray | memoryview) -> Hashes:
-    """The hashes of all pages of a VM as they came from its target."""
-    assert len(data) % HASH_BYTES == 0, "whoever reads a table knows how long it is"
+    """Parse the hash table that the target sent."""
+    assert len(data) % HASH_BYTES == 0, "the table must consist of whole hashes"
     return np.frombuffer(data, np.uint64).reshape(-1, 2)
 
 
 def kept_among(numbers: Pages, content: Content, table: Hashes) -> NDArray[np.intp]:
-    """The positions of those pages that the target has, by its own word."""
+    """Return the indexes of the pages whose hash matches the target's table."""
     return np.flatnonzero((hashes_of(content) == table[numbers]).all(axis=1))
 
 
 @dataclass(frozen=True, slots=True)
 class ImagesKept:
-    """These images, the oldest first, are all that the node keeps now."""
+    """The node's cached images after a change, oldest first."""
 
     images: tuple[KeptImage, ...]
 
 
 @dataclass(slots=True)
 class KeptBudget:
-    """Which images fit; the oldest go first. They lie in what is left of `node_bytes`, the memory
-    that the node has for VMs, beside those that are there: `used_bytes`.
+    """Accounting for cached images, which are evicted oldest first.
+
+    Images must fit both `budget_bytes` and the part of `node_bytes` that VMs do not use
+    (`used_bytes`).
     """
 
     budget_bytes: int
@@ -72,8 +74,9 @@ class KeptBudget:
     def keep(
         self, vm: VmName, memory_bytes: int, used_bytes: int
     ) -> tuple[bool, tuple[VmName, ...]]:
-        """Whether this image is kept, and which ones go for it; an older one of the same VM does
-        in any case.
+        """Return whether the image is admitted, and the images evicted.
+
+        An older image of the same VM is always evicted.
         """
         gone = [vm] if self._sizes.pop(vm, None) is not None else []
         room_bytes = min(self.budget_bytes, self.node_bytes - used_bytes)
@@ -89,7 +92,7 @@ class KeptBudget:
         self._sizes.pop(vm, None)
 
     def is_in_the_way(self, used_bytes: int) -> bool:
-        """Whether images have to go so that VMs have so much."""
+        """Return whether images must be evicted for VMs to use `used_bytes`."""
         return self.kept_bytes + used_bytes > self.node_bytes
 
     def oldest(self) -> VmName | None:

@@ -1,4 +1,4 @@
-"""Sets of pages as runs: two arrays instead of an object per page, however big the VM is."""
+"""Run-length encoded page sets: two arrays instead of one object per page."""
 
 import itertools
 from dataclasses import dataclass
@@ -10,14 +10,16 @@ from numpy.typing import NDArray
 Pages = NDArray[np.int64]
 PageMap = NDArray[np.bool_]
 Content = NDArray[np.uint64]
-"""Whole pages in one piece: a row of 512 words for each."""
+"""Contiguous page contents: one row of 512 words per page."""
 
 NO_PAGES = np.empty(0, dtype=np.int64)
 
 
 @dataclass(frozen=True, eq=False)
 class Runs:
-    """`counts[i]` neighbours from page `starts[i]` on: ascending, disjoint, none of them empty."""
+    """A page set as runs of `counts[i]` pages from `starts[i]`: ascending, disjoint and
+    non-empty.
+    """
 
     starts: Pages
     counts: Pages
@@ -34,14 +36,14 @@ class Runs:
         return self.starts + self.counts
 
     def numbers(self) -> Pages:
-        """The number of every page in the set, in ascending order."""
+        """Return all page numbers in ascending order."""
         if len(self) == 1:
             return np.arange(self.starts[0], self.starts[0] + self.counts[0])
         before = np.cumsum(self.counts) - self.counts
         return np.repeat(self.starts - before, self.counts) + np.arange(self.pages)
 
     def to_map(self, pages: int) -> PageMap:
-        """The same set as one boolean for each of the VM's pages."""
+        """Return the set as a boolean mask of length `pages`."""
         marked = np.zeros(pages, dtype=np.bool_)
         marked[self.numbers()] = True
         return marked
@@ -52,14 +54,14 @@ def no_runs() -> Runs:
 
 
 def all_pages(pages: int) -> Runs:
-    """Every page of a VM, which is what round 0 sends."""
+    """Return the set of all pages of a VM, which round 0 sends."""
     if pages == 0:
         return no_runs()
     return Runs(np.array([0], dtype=np.int64), np.array([pages], dtype=np.int64))
 
 
 def runs_from_map(marked: PageMap) -> Runs:
-    """The marked pages, of a snapshot: while a guest still writes a map, its edges move."""
+    """Convert a boolean mask to runs. Pass a snapshot: the mask must not change during the call."""
     if len(marked) == 0:
         return no_runs()
     edges = np.flatnonzero(marked[1:] != marked[:-1]) + 1
@@ -71,7 +73,7 @@ def runs_from_map(marked: PageMap) -> Runs:
 
 
 def runs_from_numbers(numbers: Pages) -> Runs:
-    """The pages with these numbers, which must ascend without repetition."""
+    """Convert strictly ascending page numbers to runs."""
     if len(numbers) == 0:
         return no_runs()
     if numbers[-1] - numbers[0] == len(numbers) - 1:
@@ -83,7 +85,7 @@ def runs_from_numbers(numbers: Pages) -> Runs:
 
 
 def union(one: Runs, other: Runs) -> Runs:
-    """The pages that are in either set; runs that overlap or touch become one."""
+    """Return the pages in either set, merging runs that overlap or touch."""
     starts = np.concatenate((one.starts, other.starts))
     if len(starts) == 0:
         return no_runs()
@@ -96,7 +98,7 @@ def union(one: Runs, other: Runs) -> Runs:
 
 
 def minus(one: Runs, other: Runs) -> Runs:
-    """The pages of the first set that are not in the second."""
+    """Return the pages of the first set that are not in the second."""
     if len(one) == 0 or len(other) == 0:
         return one
     numbers = one.numbers()
@@ -106,8 +108,8 @@ def minus(one: Runs, other: Runs) -> Runs:
 
 
 def spans(runs: Runs, gap_pages: int) -> list[tuple[int, int]]:
-    """The fewest stretches, each from a first page to behind a last one, that hold the set and
-    bridge no gap of `gap_pages` or more.
+    """Return the fewest [start, end) ranges that cover the set and span no gap of `gap_pages` or
+    more.
     """
     if len(runs) < 2:
         return list(zip(runs.starts.tolist(), runs.ends.tolist(), strict=True))
@@ -118,7 +120,7 @@ def spans(runs: Runs, gap_pages: int) -> list[tuple[int, int]]:
 
 
 def joined(runs: Runs, gap_pages: int) -> Runs:
-    """The set with every gap filled that has at most `gap_pages`."""
+    """Return the set with all gaps of at most `gap_pages` filled."""
     if len(runs) < 2:
         return runs
     wide = runs.starts[1:] - runs.ends[:-1] > gap_pages
@@ -128,7 +130,7 @@ def joined(runs: Runs, gap_pages: int) -> Runs:
 
 
 def batches(runs: Runs, pages_max: int) -> list[Runs]:
-    """Cut the set, in order, into pieces of `pages_max` pages; only the last may have fewer."""
+    """Split the set in order into batches of `pages_max` pages. Only the last may be smaller."""
     assert pages_max > 0, "a batch has at least one page"
     if len(runs) == 0:
         return []
@@ -147,17 +149,17 @@ def batches(runs: Runs, pages_max: int) -> list[Runs]:
 
 
 def without_first(runs: Runs, pages: int) -> Runs:
-    """The set without so many of its lowest pages."""
+    """Return the set without its lowest `pages` pages."""
     left = np.minimum(np.cumsum(runs.counts) - pages, runs.counts)
     some = left > 0
     return Runs((runs.ends - left)[some], left[some])
 
 
 def stripes(runs: Runs, count: int, stripe_pages: int) -> list[Runs]:
-    """Deal the set out to `count` streams by page number alone.
+    """Distribute the set over `count` streams by page number.
 
-    A page always travels on the same stream, so TCP's own order keeps an old copy of it from
-    overtaking a new one, without a barrier between rounds.
+    A page always goes to the same stream, so TCP ordering keeps an old copy from overwriting a
+    newer one without a barrier between rounds.
     """
     if count == 1 or len(runs) == 0:
         return [runs, *(no_runs() for _ in range(count - 1))]
@@ -167,7 +169,10 @@ def stripes(runs: Runs, count: int, stripe_pages: int) -> list[Runs]:
 
 
 def _cut(runs: Runs, offsets: Pages, grid: int) -> tuple[Runs, Pages]:
-    """Split runs where they cross a line of the grid, on which they begin at `offsets`."""
+    """Split runs at multiples of `grid`, given their start `offsets`.
+
+    Return the pieces and their cells.
+    """
     ends = offsets + runs.counts
     first = offsets // grid
     pieces = (ends - 1) // grid - first + 1

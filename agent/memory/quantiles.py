@@ -1,5 +1,7 @@
-"""Numbers in their order. numpy's own `unique` and `quantile` load its masked arrays at their first
-call: a MiB that an agent keeps, and milliseconds in which a guest may wait for a page.
+"""Replacements for numpy's `unique` and `quantile`.
+
+Those import `numpy.ma` on first use, which costs 1 MiB per agent and several milliseconds while a
+guest may be waiting for a page.
 """
 
 from typing import TypeVar
@@ -11,14 +13,15 @@ T = TypeVar("T", bound=np.generic)
 
 
 def distinct(values: NDArray[T]) -> NDArray[T]:
-    """Each of a row of values once, ascending."""
+    """Return the distinct values of a one-dimensional array in ascending order."""
     ordered = np.sort(values)
     return np.concatenate((ordered[:1], ordered[1:][ordered[1:] != ordered[:-1]]))
 
 
 def quantiles(values: ArrayLike, shares: ArrayLike) -> list[float]:
-    """For each share, 0 to 1, what so many of one or more values do not exceed; linear between two
-    (Hyndman and Fan 1996, definition 7).
+    """Return the quantiles at `shares` (0 to 1) of one or more values.
+
+    Uses linear interpolation (Hyndman and Fan 1996, definition 7).
     """
     ordered = np.sort(values)
     found = np.interp(np.asarray(shares, float), np.linspace(0, 1, len(ordered)), ordered)

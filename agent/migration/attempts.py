@@ -1,5 +1,7 @@
-"""The attempts that this node takes part in: as many that move as the coordinator allows, and those
-whose end is not told yet.
+"""The migration attempts on this node.
+
+These are the active ones, up to the limit that the coordinator sets, and locally aborted ones that
+await its decision.
 """
 
 import collections
@@ -16,12 +18,15 @@ from protocol.messages import AttemptReport, Decided, Ended, Migrate, Reserve
 from protocol.names import AttemptId, Decision, Epoch, Step, View, VmName, VmSpec
 
 ENDED_MAX = 64
-"""How many ended attempts can be told again; the coordinator asks for one at a time."""
+"""How many finished attempts are remembered for repeated orders.
+
+The coordinator asks for one at a time.
+"""
 
 
 @dataclass(slots=True)
 class SourceSide:
-    """This node has the VM and sends it."""
+    """An attempt in which this node is the source."""
 
     order: Migrate
     state: source_states.State
@@ -29,7 +34,7 @@ class SourceSide:
 
 @dataclass(slots=True)
 class TargetSide:
-    """This node gets the VM."""
+    """An attempt in which this node is the target."""
 
     order: Reserve
     state: target_states.State
@@ -51,14 +56,15 @@ Awaited = (
     | target_states.Prepared
     | target_states.Resuming
 )
-"""The states in which a guest stands until this side has done its part, or heard the decision. The
-target of a post-copy is in some of them a moment before the pause; `Receiving` says it by itself.
+"""The states in which a paused guest waits for this side or for the decision.
+
+A post-copy target enters some of them just before the pause. `Receiving` has its own flag for this.
 """
 
 
 @dataclass(frozen=True, slots=True)
 class Memory:
-    """How an attempt ended here. `epoch` is the one that it was to move the VM from."""
+    """The result of a finished attempt. `epoch` is the VM's epoch before the migration."""
 
     vm: VmName
     epoch: Epoch
@@ -74,7 +80,7 @@ SideEvent = source_states.Event | target_states.Event
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """One line of a story: what happened to an attempt, and what it changed."""
+    """One state transition of an attempt, kept for diagnosing assertion failures."""
 
     at_s: float
     attempt: AttemptId
@@ -87,7 +93,7 @@ class Line:
 
 
 class Attempts:
-    """Feeds each machine what concerns it, and keeps the books of what it does to its VM."""
+    """Routes events to each attempt's state machine and applies its actions to the VM registry."""
 
     def __init__(
         self, vms: Vms, memory_bytes: int, limits: Limits, context: Callable[[VmName], NodeContext]
@@ -100,11 +106,13 @@ class Attempts:
         self._limits = limits
         self._here = context
 
-    # ---- orders
+    # ---- Coordinator orders
 
     def reserve(self, order: Reserve, now: float) -> Outcome:
-        """S3. What cannot be done is given up at once, and told until the coordinator has aborted
-        it.
+        """Start an attempt as the target (S3).
+
+        If that is impossible the attempt is aborted locally, and the failure is reported until the
+        coordinator aborts it too.
         """
         if self._is_known(order):
             return self._told_again(order.attempt, now)
@@ -119,14 +127,14 @@ class Attempts:
         return list(actions)
 
     def migrate(self, order: Migrate, now: float) -> Outcome:
-        """S4. As for `reserve`."""
+        """Start an attempt as the source (S4). Failures are handled as in `reserve`."""
         if self._is_known(order):
             return self._told_again(order.attempt, now)
         context = self._here(order.vm)
         if reason := self._why_no_start(order) or context.policies.why_not(order.policy):
             told = gave_up(order, context, Step.CONNECT, reason)
-            # A VM that is not here, or moves in another attempt, is not this attempt's to hold or
-            # release.
+            # This attempt must not pause or resume a VM that is absent or belongs to another
+            # attempt.
             lost = order.vm not in self._vms.vms or self.moves(order.vm)
             self.sides[order.attempt] = SourceSide(order, source_states.GivenUp(told, lost))
             return [SendToCoordinator(told)]
@@ -136,8 +144,9 @@ class Attempts:
         return list(actions)
 
     def decided(self, decided: Decided, now: float) -> Outcome:
-        """The decision ends the attempt, here too; one that was never heard of, or has ended, is
-        confirmed.
+        """Apply the coordinator's decision.
+
+        One for an unknown or finished attempt is acknowledged.
         """
         if decided.attempt in self.sides:
             return self.feed(decided.attempt, decided, now)
@@ -159,52 +168,54 @@ class Attempts:
 
     def _why_no_place(self, order: Reserve) -> str | None:
         if self._vms.is_stale(order.vm, order.epoch):
-            return f"Epoch {order.epoch} of {order.vm} is over: this node has seen a newer one."
+            return f"Epoch {order.epoch} of {order.vm} is stale: this node has seen a newer one."
         if busy := self._busy(order.at_once):
-            return f"This node takes part in attempt {busy} already; try again when it has ended."
+            return f"This node is busy with attempt {busy}; try again when it has ended."
         if order.vm in self._vms.vms:
-            return f"This node still has a {order.vm}; try again when it is gone."
+            return (
+                f"This node still has an instance of {order.vm}; try again when it has been "
+                "removed."
+            )
         free = self._memory_bytes - sum(vm.spec.memory_bytes for vm in self._vms.vms.values())
         if order.spec.memory_bytes > free:
             return (
-                f"{order.vm} needs {order.spec.memory_bytes} bytes, and this node has {free} left."
+                f"{order.vm} needs {order.spec.memory_bytes} bytes of memory, but this node has "
+                f"only {free} free."
             )
         return None
 
     def _why_no_start(self, order: Migrate) -> str | None:
         vm = self._vms.vms.get(order.vm)
         if self._vms.is_stale(order.vm, order.epoch):
-            return f"Epoch {order.epoch} of {order.vm} is over: this node has seen a newer one."
+            return f"Epoch {order.epoch} of {order.vm} is stale: this node has seen a newer one."
         if busy := self._busy(order.at_once):
-            return f"This node takes part in attempt {busy} already; try again when it has ended."
+            return f"This node is busy with attempt {busy}; try again when it has ended."
         if self.moves(order.vm):
-            return f"Another attempt moves {order.vm}; try again when it has ended."
+            return f"Another attempt is migrating {order.vm}; try again when it has ended."
         if vm is not None and vm.saving:
-            return f"{order.vm} is being saved; start it again when it is, and move it then."
+            return f"{order.vm} is being saved; wait for that, start it again and then migrate it."
         if vm is None or vm.phase is not Phase.HERE or vm.epoch != order.epoch:
-            return f"This node has no {order.vm} under epoch {order.epoch} that could be moved."
+            return f"This node has no instance of {order.vm} at epoch {order.epoch} to migrate."
         return None
 
     def _busy(self, at_once: int) -> AttemptId | None:
-        """The first of those that leave no place for another."""
+        """Return the oldest active attempt if all migration slots are in use, otherwise None."""
         moving = [attempt for attempt, side in self.sides.items() if _is_moving(side)]
         return moving[0] if len(moving) >= max(at_once, 1) else None
 
     def moves(self, vm: VmName) -> bool:
-        """Whether an attempt that has not given up holds the VM's fate."""
+        """Return whether the VM belongs to an attempt that has not been aborted locally."""
         return any(side.order.vm == vm and _is_moving(side) for side in self.sides.values())
 
     @property
     def are_awaited(self) -> bool:
-        """Whether a guest stands still for one of them, or is about to."""
+        """Whether a guest is paused for one of the attempts, or is about to be."""
         return any(_is_awaited(side) for side in self.sides.values())
 
-    # ---- events
+    # ---- Events
 
     def feed(self, attempt: AttemptId, event: SideEvent, now: float) -> Outcome:
-        """One event for one machine. What comes for an attempt that has ended came too late and
-        says nothing.
-        """
+        """Pass an event to one attempt. Events for a finished attempt are ignored."""
         side = self.sides.get(attempt)
         if side is None:
             return []
@@ -228,12 +239,12 @@ class Attempts:
         return self._carried(actions)
 
     def feed_vm(self, vm: VmName, event: SideEvent, now: float) -> Outcome:
-        """What happened to a VM concerns every attempt that it takes or took part in."""
+        """Pass a VM's event to every open attempt for that VM."""
         attempts = [attempt for attempt, side in self.sides.items() if side.order.vm == vm]
         return [action for attempt in attempts for action in self.feed(attempt, event, now)]
 
     def start(self, vm: VmName, epoch: Epoch, spec: VmSpec, now: float) -> Outcome:
-        """The VM starts here. What is kept for a target of an older epoch nobody will ask for."""
+        """Start a VM on this node, and stop serving post-copy pages of its older epochs."""
         over = [
             attempt
             for attempt, side in self.sides.items()
@@ -243,20 +254,20 @@ class Attempts:
         return [*out, *self._vms.start(vm, epoch, spec, self.moves(vm))]
 
     def stop(self, vm: VmName, epoch: Epoch, now: float, failure: str = "") -> Outcome:
-        """The VM ends here, and for every attempt that it takes part in."""
+        """Stop a VM on this node and notify its attempts."""
         out = self._vms.stop(vm, epoch, failure)
         if any(isinstance(action, DestroyVm) for action in out):
-            reason = f"{vm} is being stopped under epoch {epoch}."
+            reason = f"{vm} is being stopped at epoch {epoch}."
             out += self.feed_vm(vm, VmLost(reason), now)
         return out
 
     def vm_failed(self, vm: VmName, reason: str, now: float) -> Outcome:
         if self._vms.is_leaving(vm):
-            return []  # it is being destroyed, and that end is heard
+            return []  # already being destroyed; VmDestroyed follows
         return [*self._vms.failed(vm, reason), *self.feed_vm(vm, VmLost(reason), now)]
 
     def live_by(self, view: View, now: float) -> Outcome:
-        """The view that this node lives by has changed: other ends may have left."""
+        """Notify the attempts whose peer is not in the new view."""
         out: Outcome = []
         members = {member.incarnation for member in view.members}
         for attempt, side in list(self.sides.items()):
@@ -276,8 +287,10 @@ class Attempts:
         return [SendToCoordinator(replace(ended, term=self._here(VmName("")).term))]
 
     def _is_known(self, order: Reserve | Migrate) -> bool:
-        """The attempt has begun here. One that ended is never ordered under a later term: then the
-        store was put back from a backup, and has given its id to another.
+        """Return whether this attempt has already started on this node.
+
+        A finished attempt is never ordered again in a later term. If that appears to happen, the
+        store was restored from a backup and has reused the id.
         """
         if order.attempt in self.sides:
             return True
@@ -308,7 +321,7 @@ class Attempts:
         names = (type(was).__name__, type(event).__name__, type(state).__name__)
         self.story.append(Line(now, attempt, *names))
 
-    # ---- time and reports
+    # ---- Deadlines and reports
 
     def next_deadline_s(self) -> float:
         return min((self._deadline_s(side) for side in self.sides.values()), default=float("inf"))

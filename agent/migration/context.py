@@ -1,5 +1,5 @@
-"""What the two machines of a migration share: where they stand, what else can happen to them, what
-both say of their end, and their pictures.
+"""Definitions shared by the source and target state machines: context, events, reports,
+diagrams.
 """
 
 from collections.abc import Iterable
@@ -12,7 +12,7 @@ from protocol.names import ClusterId, Hold, Incarnation, Step, Term
 
 
 class IllegalEvent(AssertionError):
-    """A machine was fed an event that its state rules out: our bug, not the world's."""
+    """An event that is impossible in the current state. This indicates a bug in the agent."""
 
     def __init__(self, state: object, event: object) -> None:
         super().__init__(f"{event!r} cannot happen in {state!r}")
@@ -20,10 +20,9 @@ class IllegalEvent(AssertionError):
 
 @dataclass(frozen=True, slots=True)
 class NodeContext:
-    """What a machine may know of its node when something happens.
+    """The node state that a migration state machine may read.
 
-    `linked`: a coordinator that leads stands at the other end of the control link. `holds`: the
-    VM's, now.
+    `has_leader`: a leading coordinator is connected. `holds`: the VM's current pause reasons.
     """
 
     cluster: ClusterId
@@ -35,34 +34,34 @@ class NodeContext:
     limits: Limits
     policies: Shelf = BUILT_IN
     has_files: bool = False
-    """Something of the VM lies on a volume, whose owner is asked before it is opened elsewhere."""
+    """The VM has files on a volume, whose owner must be asked before another node opens them."""
 
 
-# ---- What happens to a machine besides the agent's events
+# ---- Events in addition to those in agent.events
 
 
 @dataclass(frozen=True, slots=True)
 class LeaderHeard:
-    """A leader has welcomed this agent; what was said to an earlier one may be lost."""
+    """A leader has welcomed this agent. Messages sent to an earlier leader may have been lost."""
 
 
 @dataclass(frozen=True, slots=True)
 class DeadlinePassed:
-    """The time that the state allows is over."""
+    """The current state's deadline has passed."""
 
 
 @dataclass(frozen=True, slots=True)
 class VmLost:
-    """The VM's worker has ended, or is being ended, for another reason than this attempt."""
+    """The VM's worker has exited or is being stopped, for a reason unrelated to this attempt."""
 
     reason: str
 
 
-# ---- What both say to the coordinator
+# ---- Reports to the coordinator
 
 
 def gave_up(order: Migrate | Reserve, here: NodeContext, at: Step, reason: str) -> GaveUp:
-    """This end has ended alone, at that step."""
+    """Build the report that this side aborted the attempt at step `at`."""
     return GaveUp(
         here.cluster,
         here.term,
@@ -77,7 +76,7 @@ def gave_up(order: Migrate | Reserve, here: NodeContext, at: Step, reason: str) 
 
 
 def carried_out(decided: Decided, here: NodeContext, is_source: bool) -> Ended:
-    """This end has carried out what was decided."""
+    """Build the report that this side has applied the decision."""
     return Ended(
         here.cluster,
         here.term,
@@ -89,12 +88,12 @@ def carried_out(decided: Decided, here: NodeContext, is_source: bool) -> Ended:
     )
 
 
-# ---- The pictures
+# ---- State diagrams
 
 
 @dataclass(frozen=True, slots=True)
 class Move:
-    """One arrow of a machine's picture."""
+    """One edge of a state diagram."""
 
     was: str
     on: str
@@ -102,7 +101,7 @@ class Move:
 
 
 def mermaid(moves: Iterable[Move], first: str, last: str) -> str:
-    """A state diagram of `moves`; arrows between the same two states share one line."""
+    """Render a Mermaid state diagram. Edges between the same two states are merged."""
     arrows: dict[tuple[str, str], list[str]] = {}
     for move in moves:
         arrows.setdefault((move.was, move.now), []).append(move.on)

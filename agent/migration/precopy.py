@@ -1,4 +1,4 @@
-"""Pre-copy rounds at the source (S5 to S7): ask the policy, start a round, resume a broken one.
+"""Pre-copy rounds on the source (S5 to S7): ask the policy, start a round, resume a broken one.
 
 If the connection breaks, the guest keeps running and the round continues over the next connection
 from what the target already has. Nothing is committed before the pause: the target keeps the
@@ -28,15 +28,13 @@ from protocol.messages import Migrate, RoundRecord
 from protocol.names import Step
 
 RESUMES_MAX = 20
-"""A round whose connection breaks more often than this is not worth another try."""
+"""The attempt is aborted if the connection breaks more often than this in one round."""
 
 
 def decision_on(
     precopy: PrecopyProgress, order: Migrate, context: NodeContext, lag_s: float = 0.0
 ) -> Decision | Failed:
-    """What the order's policy makes of the trip so far. The limit that it is told of is the one
-    that holds on this network.
-    """
+    """Ask the policy what to do next. It sees the rate limit of the network in use."""
     limits = context.limits
     seen = Seen(
         precopy.rounds,
@@ -51,7 +49,9 @@ def decision_on(
     )
     try:
         policy = context.policies.find(order.policy)
-    except Refused as refused:  # it was found before, but a plug-in may think again
+    except (
+        Refused
+    ) as refused:  # the lookup succeeded before, but a plug-in's constructor can fail at any time
         return Failed(str(refused))
     return ask(policy, seen)
 
@@ -59,7 +59,7 @@ def decision_on(
 def another(
     precopy: PrecopyProgress, asked: Another, order: Migrate
 ) -> tuple[Copying, tuple[Action, ...]]:
-    """The next round as the policy wants it, and never faster than whoever asked allows."""
+    """Start the next round with the policy's throttle and rate, capped by the migration's limit."""
     actions: list[Action] = []
     if asked.throttle != precopy.throttle:
         said = f"Attempt {order.attempt}: {asked.reason}"
@@ -71,7 +71,7 @@ def another(
 
 
 def unthrottled(state: State, order: Migrate) -> tuple[Action, ...]:
-    """The guest's time is its own again, whatever comes after that state."""
+    """Return the action that removes the throttle, if the guest is throttled in `state`."""
     return (SetThrottle(order.vm, 0.0),) if throttle_of(state) else ()
 
 
@@ -81,20 +81,20 @@ def unthrottled(state: State, order: Migrate) -> tuple[Action, ...]:
 def resume(
     state: State, event: Event, order: Migrate, context: NodeContext, now: float
 ) -> Next | None:
-    """None: it is as in every state before the consent."""
+    """Handle connection loss and reconnection. Return None to use the default handling."""
     match state, event:
         case ((Copying(precopy) | Landing(precopy) | Ready(precopy)), CopyBroke(_, reason)) if (
             context.limits.resume_grace_s > 0 and precopy.resumed < RESUMES_MAX
         ):
             return _cut(state, precopy, reason, order, context, now)
         case Reconnecting(), CopyBroke():
-            return state, ()  # of a connection that has not even stood
+            return state, ()  # from a connection that was never fully established
         case Reconnecting(precopy, since_s), Reconnected(_, network):
             stood_s = precopy.stood_s + now - since_s
             precopy = replace(
                 precopy, network=network, resumed=precopy.resumed + 1, stood_s=stood_s
             )
-            said = f"Attempt {order.attempt} goes on over {network} after {now - since_s:.1f} s."
+            said = f"Attempt {order.attempt} resumed over {network} after {now - since_s:.1f} s."
             after, actions = another(precopy, precopy.asked, order)
             told = progress(order, context, _at(precopy), precopy)
             return after, (Log("info", said, order.vm), told, *actions)
@@ -109,9 +109,7 @@ def _cut(
     context: NodeContext,
     now: float,
 ) -> Next:
-    """The guest's time is its own meanwhile. A round that was sent and has not landed counts as
-    under way.
-    """
+    """Unthrottle the guest and reconnect. An unacknowledged round counts as still in progress."""
     calm = replace(precopy, throttle=0.0)
     match state:
         case Landing():
@@ -128,7 +126,7 @@ def _cut(
 
 
 def stamped(record: RoundRecord, precopy: PrecopyProgress) -> RoundRecord:
-    """The record of a round, with what came between."""
+    """Add the round's reconnect count and stall time to its record."""
     if not precopy.resumed:
         return record
     return replace(
@@ -137,7 +135,7 @@ def stamped(record: RoundRecord, precopy: PrecopyProgress) -> RoundRecord:
 
 
 def landed(precopy: PrecopyProgress) -> PrecopyProgress:
-    """The round is over; the next one has not been interrupted yet."""
+    """Reset the reconnect statistics for the next round."""
     return replace(precopy, resumed=0, stood_s=0.0)
 
 

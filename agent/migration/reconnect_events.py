@@ -1,21 +1,19 @@
-"""A pre-copy whose connection breaks: what the machines want done so that it goes on, and what can
-happen to it.
-"""
+"""Actions and events for resuming a pre-copy after its connection breaks."""
 
 from dataclasses import dataclass
 
 from protocol.names import AttemptId, NetworkName
 
-# ---- wanted
+# ---- Actions
 
 
 @dataclass(frozen=True, slots=True)
 class Reconnect:
-    """The source: close what is left of the connection, and connect again, over the networks in
-    their order and `broken` last of all, until all streams stand or the attempt is closed.
+    """Source: close the old streams and reconnect, trying the networks in order with `broken` last.
 
-    What of `round` is in the target's memory will not be sent again. Ends in Reconnected, or in
-    PeerLost where the target lets it in no more.
+    Retries until all streams are connected or the attempt is closed. Pages of `round` that already
+    reached the target are not sent again. Completes with `Reconnected`, or with `PeerLost` if the
+    target rejects the connection.
     """
 
     attempt: AttemptId
@@ -25,20 +23,23 @@ class Reconnect:
 
 @dataclass(frozen=True, slots=True)
 class AwaitSource:
-    """The target: close what is left of the connection, so that nothing writes to the memory any
-    more, and let the source in again. Ends in SourceReturned, if it comes.
+    """Target: close the old streams so that nothing writes to memory, and accept the source again.
+
+    Completes with `SourceReconnected` if the source returns.
     """
 
     attempt: AttemptId
 
 
-# ---- happened
+# ---- Events
 
 
 @dataclass(frozen=True, slots=True)
 class CopyBroke:
-    """The connection of a migration broke, or the other end closed it without a word; or, to the
-    target, the source has come again because of that. Nothing more comes of it.
+    """The migration connection broke, or the peer closed it without a message.
+
+    On the target this is also emitted if the source reconnects first. No further events come from
+    the old connection.
     """
 
     attempt: AttemptId
@@ -47,7 +48,7 @@ class CopyBroke:
 
 @dataclass(frozen=True, slots=True)
 class Reconnected:
-    """All streams to the target stand again, on `network`."""
+    """All streams to the target are connected again, on `network`."""
 
     attempt: AttemptId
     network: NetworkName
@@ -55,7 +56,7 @@ class Reconnected:
 
 @dataclass(frozen=True, slots=True)
 class SourceReturned:
-    """All streams of the source stand again; what comes on them first is the rest of `round`."""
+    """All streams from the source are connected again and continue with the rest of `round`."""
 
     attempt: AttemptId
     round: int

@@ -1,7 +1,8 @@
-"""The source of a migration, as a machine: S4 to S13 from the side that has the guest.
+"""The source's state machine for a live migration (S4 to S13).
 
-Until it has consented it may end the attempt alone, and its guest runs on. From the consent on it
-waits, guest paused, for what the coordinator's store has decided: it asks, it never guesses.
+The switchover is a two-phase commit. Until the source requests the commit, it may abort on its own
+and keep running the guest. After that it keeps the guest paused until it learns the decision in the
+coordinator's store.
 
 This module has the transitions and the switchover. `precopy` decides the copy rounds, and
 `postcopy.source` serves the pages that a post-copy leaves behind.
@@ -95,11 +96,13 @@ from protocol.messages import (
     StorageOpened,
 )
 from protocol.names import AttemptId, Decision, Epoch, Hold, NetworkName, Step, Verify
+from protocol.units import plural
 
-DIFFERS = "The target's memory differs from the source's; the guest runs on where it was."
+DIFFERS = "The target's memory differs from the source's; the guest keeps running on the source."
 
 
 def begin(order: Migrate, context: NodeContext) -> Next:
+    """Return the initial state and the actions that connect to the target."""
     connect = Connect(
         order.cluster,
         order.attempt,
@@ -119,7 +122,7 @@ def begin(order: Migrate, context: NodeContext) -> Next:
 
 
 def step(state: State, event: Event, order: Migrate, context: NodeContext, now: float) -> Next:
-    """The whole life of a source. No clock, no socket, no log."""
+    """Return the next state and its actions. Raises `IllegalEvent` for an impossible event."""
     match state, event:
         case Connecting(), Connected(_, network):
             return _connected(PrecopyProgress(network), order, context)
@@ -141,8 +144,8 @@ def step(state: State, event: Event, order: Migrate, context: NodeContext, now: 
         ):
             return _round_landed(precopy, order, context, now, now - since_s)
         case Ready(precopy, since_s), LeaderHeard():
-            # The guest went on writing meanwhile: one more round, so that the pause is as short as
-            # was decided.
+            # The guest kept writing while we waited, so copy one more round to keep the pause
+            # short.
             precopy = replace(precopy, waited_s=precopy.waited_s + now - since_s)
             return another(precopy, precopy.asked, order)
         case Pausing(switchover), GuestPaused():
@@ -183,36 +186,36 @@ def step(state: State, event: Event, order: Migrate, context: NodeContext, now: 
 def _before_consent(
     state: BeforeConsent, event: Event, order: Migrate, context: NodeContext
 ) -> Next:
-    """What ends the attempt: until it has consented the source can take its guest back."""
+    """Handle failures before the commit request, while the source can still abort on its own."""
     match event:
         case PeerLost(_, reason) | CopyBroke(_, reason):
-            return _give_up(
-                state, f"The target was lost: {reason}", order, context, tells_peer=False
-            )
+            return _give_up(state, f"Lost the target: {reason}", order, context, tells_peer=False)
         case PeerSaid(_, Abandoned(_, reason)):
             return _give_up(
-                state, f"The target gave up: {reason}", order, context, tells_peer=False
+                state, f"The target aborted: {reason}", order, context, tells_peer=False
             )
         case PeerSaid(_, RoundReceived()) if isinstance(state, Switching):
-            return state, ()  # of the last pages; what counts is that their state was received
+            return state, ()  # acknowledges the last pages; only StateReceived matters now
         case PeerSaid(_, message):
             said = type(message).__name__
-            return _give_up(state, f"The target said {said} out of turn.", order, context)
+            return _give_up(state, f"Unexpected message {said} from the target.", order, context)
         case VmLost(reason):
             return _give_up(state, reason, order, context, lost=True)
         case DeadlinePassed():
             if isinstance(state, Reconnecting):
-                again = f"no network led to it for {context.limits.resume_grace_s:g} s"
-                why = f"The target was lost: {state.reason}; {again}."
+                again = (
+                    f"could not reconnect on any network within {context.limits.resume_grace_s:g} s"
+                )
+                why = f"Lost the target: {state.reason}; {again}."
                 return _give_up(state, why, order, context, tells_peer=False)
             if not isinstance(state, Switching):
                 return state, ()
             if isinstance(state, Draining):
                 waited = f"within {context.limits.drain_max_s:g} s of the pause"
-                busy = f"{state.unanswered} requests to the disk of {order.vm} were not answered"
+                busy = f"{plural(state.unanswered, 'disk request')} of {order.vm} did not complete"
                 return _give_up(state, f"The storage is busy: {busy} {waited}.", order, context)
-            waited = f"{context.limits.switch_max_s:g} s after the pause"
-            return _give_up(state, f"The switch was not ready {waited}.", order, context)
+            waited = f"within {context.limits.switch_max_s:g} s of the pause"
+            return _give_up(state, f"The switchover did not complete {waited}.", order, context)
         case Decided(decision=Decision.ABORTED):
             ended = carried_out(event, context, True)
             says = SendToPeer(order.attempt, Abandoned(order.attempt, event.reason))
@@ -223,7 +226,7 @@ def _before_consent(
         case LeaderHeard() | PagesMoved():
             return state, ()
         case _ if isinstance(event, AfterCommit | MapDrawn):
-            return state, ()  # nothing that concerns missing pages counts before the commit
+            return state, ()  # post-copy events matter only after the commit
     raise IllegalEvent(state, event)
 
 
@@ -234,7 +237,7 @@ def _after_consent(
     context: NodeContext,
     now: float,
 ) -> Next:
-    """The store decides, and each side says once more what may have been lost."""
+    """Handle events once only the coordinator can decide, and resend reports that may be lost."""
     match state, event:
         case Deciding(switchover), LeaderHeard():
             return state, (consented(switchover, order, context),)
@@ -267,7 +270,7 @@ def _after_consent(
         case Serving(ended), Decided(decision=decision) if decision is ended.decision:
             return state, ()
 
-        # No other decision than the one that was carried out, and none to commit without a consent.
+        # A decision never changes, and a commit requires a commit request.
         case _, Decided():
             raise IllegalEvent(state, event)
         case Deciding() | Serving() | Leaving(), _ if isinstance(event, OfTheEdge):
@@ -277,11 +280,11 @@ def _after_consent(
     return state, ()
 
 
-# ---- What the steps do
+# ---- Transitions
 
 
 def _connected(precopy: PrecopyProgress, order: Migrate, context: NodeContext) -> Next:
-    """S5: all pages, as the policy wants them to travel."""
+    """Start the first round (S5) as the policy directs."""
     match decision_on(precopy, order, context):
         case Another() as asked:
             after, actions = another(precopy, asked, order)
@@ -293,7 +296,7 @@ def _connected(precopy: PrecopyProgress, order: Migrate, context: NodeContext) -
 def _round_landed(
     precopy: PrecopyProgress, order: Migrate, context: NodeContext, now: float, lag_s: float = 0.0
 ) -> Next:
-    """S7, after each round."""
+    """Ask the policy whether to stop after an acknowledged round (S7)."""
     precopy = landed(precopy)
     match decision_on(precopy, order, context, lag_s):
         case Another() as asked:
@@ -313,8 +316,9 @@ def _round_landed(
 
 
 def _stopped(precopy: PrecopyProgress, order: Migrate, context: NodeContext, now: float) -> Next:
-    """Enough has been copied. From the pause on, and while nobody could hear the consent, the
-    guest's time is its own.
+    """End the pre-copy rounds.
+
+    The throttle is removed on pausing, or while waiting for a leader.
     """
     told = progress(
         order, context, Step.STOP_DECISION, precopy, precopy.rounds[-1], precopy.stop_reason
@@ -352,7 +356,7 @@ def _give_up(
 def _let_go(
     order: Migrate, context: NodeContext, epoch: Epoch, lost: bool, ended: Ended
 ) -> tuple[Action, ...]:
-    """The guest is this node's under the epoch of the abort; if it was paused it runs again."""
+    """Finish an aborted attempt: keep the guest under the abort's epoch and resume it if paused."""
     close = (CloseAttempt(order.attempt), SendToCoordinator(ended))
     if lost:
         return close
@@ -375,7 +379,10 @@ def _pause(precopy: PrecopyProgress, order: Migrate, context: NodeContext, now: 
 def _paused(
     switchover: Switchover, paused: GuestPaused, order: Migrate, context: NodeContext, now: float
 ) -> Next:
-    """S8 began when the guest was told, since it ran on until then."""
+    """Record the pause (S8).
+
+    The blackout starts when the guest got the request; it ran until then.
+    """
     told_s = max(switchover.part_s, now - paused.pause_s)
     switchover = replace(switchover, steps=paused.steps, part_s=told_s)
     if paused.unanswered:
@@ -384,7 +391,7 @@ def _paused(
 
 
 def stood(switchover: Switchover, order: Migrate, context: NodeContext, now: float) -> Next:
-    """S9: the guest stands still, and nothing of it is under way to its disk."""
+    """Send the last pages (S9), now that the guest is paused and has no disk I/O in flight."""
     switchover = switchover.ended(now, ("pause", now - switchover.part_s))
     number, rate = len(switchover.precopy.rounds), order.rate_on(switchover.precopy.network)
     told = progress(order, context, Step.LAST_PAGES, switchover.precopy)
@@ -403,8 +410,10 @@ def stood(switchover: Switchover, order: Migrate, context: NodeContext, now: flo
 def _leave_behind(
     switchover: Switchover, order: Migrate, context: NodeContext, told: SendToCoordinator
 ) -> Next:
-    """S9 of a post-copy goes on beside all that follows: the commit comes before the pages, and the
-    target lets the guest go once it has both. What is to be verified is so first, as in pre-copy.
+    """Continue a post-copy switchover while the late pages (S9) are sent in parallel.
+
+    The commit may overtake the pages; the target resumes the guest once it has both. Verification,
+    if requested, comes first, as in pre-copy.
     """
     sends = late(switchover.precopy, order)
     if order.verify is not Verify.OFF:
@@ -445,7 +454,7 @@ def digested(state: Digesting, taken: MemoryDigested, order: Migrate) -> Next:
 def received(
     state: AwaitingState, verify_s: float, order: Migrate, context: NodeContext, now: float
 ) -> Next:
-    """The target has all pages that it is to have, and they are what they were here."""
+    """Ask the target to open storage (S10), now that it has confirmed the pages and the digest."""
     switchover = state.switchover
     verify_s += switchover.verify_s
     last_pages = ("last pages", now - switchover.part_s - verify_s)
@@ -458,9 +467,11 @@ def received(
 def opened(
     state: SendingLast | OpeningStorage, order: Migrate, context: NodeContext, now: float
 ) -> Next:
-    """Nothing is left to do but to decide, once it is known here, too, what was sent."""
+    """Note that the target's disks are open, and request the commit once the last pages are
+    sent.
+    """
     switchover, waited_s = state.switchover, now - state.switchover.part_s
-    if switchover.at_once:  # S10 went on beside the pages
+    if switchover.at_once:  # storage was opened in parallel with the last pages
         switchover = switchover.ended(now, ("last pages", waited_s), ("storage", 0.0))
     else:
         switchover = switchover.ended(now, ("storage", waited_s))
@@ -470,7 +481,11 @@ def opened(
 
 
 def consent(switchover: Switchover, order: Migrate, context: NodeContext) -> Next:
-    """The point of no return, if there is anybody to hear it."""
+    """Ask the coordinator to commit the migration.
+
+    From here on the source must not resume the guest unless the coordinator aborts. If no leader is
+    connected, wait for one; the source can still abort while it waits.
+    """
     if not context.linked:
         return Consenting(switchover), ()
     given = Log("info", words_of_consent(order.attempt), order.vm)
@@ -478,8 +493,8 @@ def consent(switchover: Switchover, order: Migrate, context: NodeContext) -> Nex
 
 
 def words_of_consent(attempt: AttemptId) -> str:
-    """What the log says from then on: whoever looks into a lost hand-over finds who was asked."""
-    return f"All of attempt {attempt} has arrived: the coordinator decides."
+    """Return the log line for a commit request. Live scenarios trigger on this text."""
+    return f"Attempt {attempt} is fully transferred: waiting for the coordinator to commit."
 
 
 def consented(switchover: Switchover, order: Migrate, context: NodeContext) -> SendToCoordinator:
@@ -496,7 +511,10 @@ def consented(switchover: Switchover, order: Migrate, context: NodeContext) -> S
 
 
 def recounted(ended: Ended, switchover: Switchover, now: float) -> Ended:
-    """With all that is for the record alone: while the guest stood still it was not told."""
+    """Add the statistics to the final report.
+
+    They are not sent earlier, to keep the pause short.
+    """
     precopy, waited = switchover.precopy, Part("commit", max(0.0, now - switchover.part_s))
     return replace(
         ended,

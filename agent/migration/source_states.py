@@ -1,4 +1,4 @@
-"""The states of the source of a migration: each holds what is true in it, and nothing else."""
+"""States of the migration source. Each state carries only the data that is valid in it."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
@@ -25,17 +25,17 @@ from agent.policies import Another
 from protocol.messages import Decided, Ended, GaveUp, Migrate, Part, Progress, RoundRecord
 from protocol.names import NetworkName, Step
 
-NOTHING_ASKED = Another("Nothing was asked yet.")
+NOTHING_ASKED = Another("The policy has not been asked yet.")
 
 
 @dataclass(frozen=True, slots=True)
 class PrecopyProgress:
-    """What has travelled. `waited_s`: how long a finished pre-copy waited for a coordinator.
-    `asked`: what the policy wants of the rounds, `throttle`: what the guest loses at this moment.
-    `post_copy`: what is left travels after the switch. `opened`: the target has opened the disks
-    already.
-    `resumed`: how often the connection was made again in the round under way, `stood_s`: how long
-    that took.
+    """The pre-copy so far.
+
+    `waited_s`: time that a finished pre-copy waited for a leader. `decision`: the policy's last
+    request for a round. `throttle`: the throttle now in effect. `post_copy`: the remaining pages
+    follow after the switchover. `storage_opened`: the target has already opened the disks.
+    `reconnects` and `stalled_s`: how often the current round reconnected, and how long that took.
     """
 
     network: NetworkName
@@ -52,7 +52,10 @@ class PrecopyProgress:
 
 @dataclass(frozen=True, slots=True)
 class Switchover:
-    """The blackout so far: asked for at `asked_s`; the part that now runs began at `part_s`."""
+    """The blackout so far.
+
+    The pause was requested at `requested_s`; the current part began at `part_s`.
+    """
 
     precopy: PrecopyProgress
     asked_s: float
@@ -62,7 +65,9 @@ class Switchover:
     digest: bytes = b""
     verify_s: float = 0.0
     at_once: bool = False
-    """The target was asked for everything when the guest stood, and answers when it has it."""
+    """The device state and the request to open storage went in one message, which gets one
+    reply.
+    """
 
     def ended(self, now: float, *names_and_seconds: tuple[str, float]) -> "Switchover":
         parts = tuple(Part(name, max(0.0, seconds)) for name, seconds in names_and_seconds)
@@ -71,14 +76,12 @@ class Switchover:
 
 @dataclass(frozen=True, slots=True)
 class Connecting:
-    """S4: the streams to the target are being made."""
+    """Opening the streams to the target (S4)."""
 
 
 @dataclass(frozen=True, slots=True)
 class Copying:
-    """S5, S6: a round is being sent. `landed`: the target was quicker to say so than our own
-    streams.
-    """
+    """Sending a round (S5, S6). `acked`: the target's acknowledgement overtook `RoundSent`."""
 
     precopy: PrecopyProgress
     landed: bool = False
@@ -86,7 +89,7 @@ class Copying:
 
 @dataclass(frozen=True, slots=True)
 class Landing:
-    """S5, S6: a round was sent at `since_s`, the target has not all of it yet."""
+    """A round was sent at `since_s` and is not yet acknowledged (S5, S6)."""
 
     precopy: PrecopyProgress
     since_s: float = 0.0
@@ -94,8 +97,9 @@ class Landing:
 
 @dataclass(frozen=True, slots=True)
 class Reconnecting:
-    """S5 to S7: the connection broke at `since_s`; the next round to be sent may be the rest of one
-    that was. The guest runs on, and loses no time.
+    """The connection broke at `since_s` during pre-copy (S5 to S7).
+
+    The guest runs unthrottled. The next round may be the remainder of an interrupted one.
     """
 
     precopy: PrecopyProgress
@@ -105,7 +109,9 @@ class Reconnecting:
 
 @dataclass(frozen=True, slots=True)
 class Ready:
-    """S7 is decided, but no coordinator could hear the consent: the guest runs on."""
+    """Pre-copy is finished (S7), but no leader is connected to commit, so the guest keeps
+    running.
+    """
 
     precopy: PrecopyProgress
     since_s: float
@@ -113,9 +119,11 @@ class Ready:
 
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """S7 is decided for post-copy: while the guest still runs the target takes out of its memory
-    what is dirty already, does so `again`, and is `opening` the disks where nobody else has to let
-    go of them. Then all is `ready`, and only a coordinator may be missing.
+    """Preparing a post-copy (S7) while the guest still runs.
+
+    The target discards the dirty pages, and then those dirtied meanwhile (`second_bitmap`). It
+    opens the disks early (`opening`) if no other node has to release them. Once `ready`, the pause
+    waits only for a leader.
     """
 
     precopy: PrecopyProgress
@@ -127,14 +135,14 @@ class Listing:
 
 @dataclass(frozen=True, slots=True)
 class Pausing:
-    """S8: the guest was asked to stop at its next instruction boundary."""
+    """The guest was asked to pause at its next instruction boundary (S8)."""
 
     switchover: Switchover
 
 
 @dataclass(frozen=True, slots=True)
 class Draining:
-    """S8: the guest stands still; so many requests to its disk have not been answered yet."""
+    """The guest is paused and `unanswered` disk requests are still in flight (S8)."""
 
     switchover: Switchover
     unanswered: int
@@ -142,8 +150,9 @@ class Draining:
 
 @dataclass(frozen=True, slots=True)
 class SendingLast:
-    """S9: the guest is paused, its last pages and its state travel. `opened`: a target that was
-    asked for all at once has answered before our own streams.
+    """Sending the paused guest's last pages and device state (S9).
+
+    `storage_opened`: the target's reply to a pipelined request overtook `LastPagesSent`.
     """
 
     switchover: Switchover
@@ -152,8 +161,8 @@ class SendingLast:
 
 @dataclass(frozen=True, slots=True)
 class Digesting:
-    """S9 of a post-copy that is verified: the late pages travel, and the digest is taken of all
-    that the target will not lack.
+    """Verified post-copy (S9): sending the late pages and hashing those that the target will
+    have.
     """
 
     switchover: Switchover
@@ -161,39 +170,41 @@ class Digesting:
 
 @dataclass(frozen=True, slots=True)
 class AwaitingState:
-    """S9: the target gathers what was sent, and proves it."""
+    """Waiting for the target to confirm the last pages and return its digest (S9)."""
 
     switchover: Switchover
 
 
 @dataclass(frozen=True, slots=True)
 class OpeningStorage:
-    """S10: the target opens the VM's disks."""
+    """Waiting for the target to open the VM's disks (S10)."""
 
     switchover: Switchover
 
 
 @dataclass(frozen=True, slots=True)
 class Consenting:
-    """S11: all is ready, but no coordinator is there to be told; nothing is promised yet."""
+    """Ready to request the commit (S11), but no leader is connected. The source can still abort."""
 
     switchover: Switchover
 
 
 @dataclass(frozen=True, slots=True)
 class Deciding:
-    """S11: the consent was told. Only the coordinator's store knows who has the VM now."""
+    """The commit was requested (S11). Only the coordinator's store knows which node owns the VM."""
 
     switchover: Switchover
     lost: bool = False
     served: RoundRecord | None = None
-    """The target has heard of the commit first, and has all its pages already."""
+    """Set if a post-copy target learned of the commit first and has already fetched all pages."""
 
 
 @dataclass(frozen=True, slots=True)
 class Serving:
-    """S14: the target has the VM and asks for its pages; this node only keeps them. `broken_s`:
-    since when the two cannot talk. `has_left`: the target's life is in no view any more.
+    """Post-copy (S14): the target runs the VM, and this node only serves its pages.
+
+    `broken_s`: when the connection was lost. `has_left`: the target's incarnation is no longer in
+    the view.
     """
 
     ended: Ended
@@ -204,14 +215,17 @@ class Serving:
 
 @dataclass(frozen=True, slots=True)
 class Leaving:
-    """S13: the target has the VM; what is left of it here goes."""
+    """The target owns the VM (S13), and the local instance is being destroyed."""
 
     ended: Ended
 
 
 @dataclass(frozen=True, slots=True)
 class GivenUp:
-    """This side has ended alone and the guest runs on; the row of the attempt is still open."""
+    """The source aborted and the guest keeps running.
+
+    The coordinator has not yet closed the attempt.
+    """
 
     told: GaveUp
     lost: bool = False
@@ -219,7 +233,7 @@ class GivenUp:
 
 @dataclass(frozen=True, slots=True)
 class Done:
-    """The decision was carried out here."""
+    """The coordinator's decision has been applied on this node."""
 
     ended: Ended
 
@@ -313,7 +327,7 @@ def progress(
 
 
 def throttle_of(state: State) -> float:
-    """What its guest loses of its time in that state."""
+    """Return the guest's throttle in `state`."""
     match state:
         case Copying(precopy=precopy) | Landing(precopy=precopy) | Ready(precopy=precopy):
             return precopy.throttle
@@ -323,10 +337,10 @@ def throttle_of(state: State) -> float:
 
 
 def deadline_s(state: State, limits: Limits) -> float:
-    """When a guest that waits for a switch shall not wait any longer."""
+    """Return the time at which `state` times out, or infinity."""
     match state:
         case Serving(broken_s=float(since_s)):
-            # Longer than the target may take to come back: it is the one that gives up.
+            # Longer than the target's timeout, so that the target is the one to give up.
             return since_s + 2 * limits.pull_grace_s
         case Reconnecting(_, since_s):
             return since_s + limits.resume_grace_s
@@ -337,54 +351,54 @@ def deadline_s(state: State, limits: Limits) -> float:
     return float("inf")
 
 
-# ---- The picture
+# ---- State diagram
 
 _FORWARD = (
     ("Connecting", "Connected", "Copying"),
     ("Copying", "RoundSent", "Landing"),
     ("Landing", "RoundReceived: another round", "Copying"),
-    ("Landing", "RoundReceived: enough", "Pausing"),
-    ("Landing", "RoundReceived: enough, no coordinator", "Ready"),
-    ("Copying", "RoundSent: landed, enough", "Pausing"),
-    ("Copying", "RoundSent: landed, enough, no coordinator", "Ready"),
+    ("Landing", "RoundReceived: stop", "Pausing"),
+    ("Landing", "RoundReceived: stop, no leader", "Ready"),
+    ("Copying", "RoundSent: already acknowledged, stop", "Pausing"),
+    ("Copying", "RoundSent: already acknowledged, stop, no leader", "Ready"),
     ("Ready", "LeaderHeard", "Copying"),
-    ("Copying", "CopyBroke: it may go on", "Reconnecting"),
-    ("Landing", "CopyBroke: it may go on", "Reconnecting"),
-    ("Ready", "CopyBroke: it may go on", "Reconnecting"),
+    ("Copying", "CopyBroke: resumable", "Reconnecting"),
+    ("Landing", "CopyBroke: resumable", "Reconnecting"),
+    ("Ready", "CopyBroke: resumable", "Reconnecting"),
     ("Reconnecting", "Reconnected", "Copying"),
     ("Reconnecting", "DeadlinePassed", "GivenUp"),
     ("Pausing", "GuestPaused", "SendingLast"),
-    ("Pausing", "GuestPaused: its disk has not answered all", "Draining"),
+    ("Pausing", "GuestPaused: disk I/O in flight", "Draining"),
     ("Draining", "GuestSettled", "SendingLast"),
     ("SendingLast", "LastPagesSent", "AwaitingState"),
-    ("SendingLast", "LastPagesSent: all was asked for at once", "OpeningStorage"),
-    ("SendingLast", "LastPagesSent: and its disks are open", "Deciding"),
-    ("SendingLast", "LastPagesSent: and its disks are open, no coordinator", "Consenting"),
-    ("AwaitingState", "StateReceived: the same digest", "OpeningStorage"),
+    ("SendingLast", "LastPagesSent: pipelined", "OpeningStorage"),
+    ("SendingLast", "LastPagesSent: storage open", "Deciding"),
+    ("SendingLast", "LastPagesSent: storage open, no leader", "Consenting"),
+    ("AwaitingState", "StateReceived: digest matches", "OpeningStorage"),
     ("OpeningStorage", "StorageOpened", "Deciding"),
-    ("OpeningStorage", "StorageOpened: no coordinator", "Consenting"),
+    ("OpeningStorage", "StorageOpened: no leader", "Consenting"),
     ("Consenting", "LeaderHeard", "Deciding"),
     ("Deciding", "Decided committed", "Leaving"),
     ("Deciding", "Decided aborted", "Done"),
     ("Deciding", "Decided committed: VM lost", "Done"),
-    ("Landing", "RoundReceived: enough, post-copy", "Listing"),
-    ("Copying", "RoundSent: landed, enough, post-copy", "Listing"),
-    ("Listing", "MissingTaken: its disks open later", "Pausing"),
+    ("Landing", "RoundReceived: post-copy", "Listing"),
+    ("Copying", "RoundSent: already acknowledged, post-copy", "Listing"),
+    ("Listing", "MissingTaken: storage opens later", "Pausing"),
     ("Listing", "StorageOpened", "Pausing"),
-    ("Listing", "LeaderHeard: all is ready", "Pausing"),
+    ("Listing", "LeaderHeard: ready", "Pausing"),
     ("Pausing", "GuestPaused: post-copy", "OpeningStorage"),
-    ("Pausing", "GuestPaused: post-copy, its disks are open", "Deciding"),
-    ("Pausing", "GuestPaused: post-copy, its disks are open, no coordinator", "Consenting"),
+    ("Pausing", "GuestPaused: post-copy, storage open", "Deciding"),
+    ("Pausing", "GuestPaused: post-copy, storage open, no leader", "Consenting"),
     ("Draining", "GuestSettled: post-copy", "OpeningStorage"),
-    ("Draining", "GuestSettled: post-copy, its disks are open", "Deciding"),
-    ("Draining", "GuestSettled: post-copy, its disks are open, no coordinator", "Consenting"),
-    ("Pausing", "GuestPaused: post-copy, to be verified", "Digesting"),
-    ("Draining", "GuestSettled: post-copy, to be verified", "Digesting"),
+    ("Draining", "GuestSettled: post-copy, storage open", "Deciding"),
+    ("Draining", "GuestSettled: post-copy, storage open, no leader", "Consenting"),
+    ("Pausing", "GuestPaused: post-copy with verification", "Digesting"),
+    ("Draining", "GuestSettled: post-copy with verification", "Digesting"),
     ("Digesting", "MemoryDigested", "AwaitingState"),
     ("Deciding", "Decided committed: post-copy", "Serving"),
     ("Serving", "PullServed", "Leaving"),
-    ("Serving", "PullBroke: the target asks no more", "Leaving"),
-    ("Serving", "PeerLeft: and cannot be reached", "Leaving"),
+    ("Serving", "PullBroke: target aborted", "Leaving"),
+    ("Serving", "PeerLeft: unreachable", "Leaving"),
     ("Serving", "Superseded", "Leaving"),
     ("Serving", "DeadlinePassed", "Leaving"),
     ("Serving", "VmLost", "Done"),
@@ -408,16 +422,14 @@ MOVES: tuple[Move, ...] = (
     *(
         Move(was, on, "GivenUp")
         for was in _BEFORE_CONSENT
-        for on in ("PeerLost", "Abandoned", "out of turn", "VmLost")
+        for on in ("PeerLost", "Abandoned", "unexpected message", "VmLost")
     ),
     *(Move(was, "CopyBroke", "GivenUp") for was in _STREAMING),
     *(Move(was, "DeadlinePassed", "GivenUp") for was in _SWITCHING),
-    Move("AwaitingState", "StateReceived: another digest", "GivenUp"),
+    Move("AwaitingState", "StateReceived: digest differs", "GivenUp"),
     *(Move(was, "Decided aborted", "Done") for was in _BEFORE_CONSENT),
 )
-"""Every move that `step` makes from one state to another; what stands after a colon is its
-condition.
-"""
+"""Every state change that `source.step` can make. Text after a colon is the condition."""
 
 
 def diagram() -> str:

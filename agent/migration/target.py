@@ -1,7 +1,7 @@
-"""The target of a migration, as a machine: S3 to S13 from the side that gets the guest.
+"""The target's state machine for a live migration (S3 to S13).
 
-Until it has said that the disks are open it may give up alone. From then on the source may have
-consented, so only the coordinator's decision ends it.
+The target may abort on its own until it reports that the disks are open. After that the source may
+have requested the commit, so only the coordinator's decision can end the attempt.
 """
 
 from dataclasses import replace
@@ -115,10 +115,11 @@ OfTheEdge = (
     | StorageDone
     | StorageFailed
 )
-"""What only an order of an earlier state ends in."""
+"""Completion events of actions that only states before `Prepared` issue."""
 
 
 def begin(order: Reserve, context: NodeContext) -> Next:
+    """Return the initial state and the action that reserves the VM."""
     reserve = agent.actions.Reserve(
         order.cluster,
         order.attempt,
@@ -135,7 +136,7 @@ def begin(order: Reserve, context: NodeContext) -> Next:
 
 
 def step(state: State, event: Event, order: Reserve, context: NodeContext, now: float) -> Next:
-    """The whole life of a target. No clock, no socket, no log."""
+    """Return the next state and its actions. Raises `IllegalEvent` for an impossible event."""
     match state, event:
         case Reserving(), ReserveDone():
             return Listening(now), (_reserved(order, context),)
@@ -197,47 +198,43 @@ def step(state: State, event: Event, order: Reserve, context: NodeContext, now: 
 def _before_prepared(
     state: BeforePrepared, event: Event, order: Reserve, context: NodeContext
 ) -> Next:
-    """What ends the attempt: until it has said that the disks are open the target can always give
-    up.
-    """
+    """Handle failures before `Prepared`, while the target can still abort on its own."""
     match event:
         case ReserveFailed(_, reason) if isinstance(state, Reserving):
             return _give_up(state, reason, order, context, cleared=True)
         case StorageFailed(_, reason) if opens_storage(state):
-            why = f"The disks of {order.vm} could not be opened here: {reason}"
+            why = f"The target could not open the disks of {order.vm}: {reason}"
             return _give_up(state, why, order, context)
         case CopyBroke() if isinstance(state, AwaitingSource):
-            return state, ()  # of a connection that has not even stood
+            return state, ()  # from a connection that was never fully established
         case PeerLost(_, reason) | CopyBroke(_, reason):
-            return _give_up(
-                state, f"The source was lost: {reason}", order, context, tells_peer=False
-            )
+            return _give_up(state, f"Lost the source: {reason}", order, context, tells_peer=False)
         case PeerSaid(_, Abandoned(_, reason)):
             return _give_up(
-                state, f"The source gave up: {reason}", order, context, tells_peer=False
+                state, f"The source aborted: {reason}", order, context, tells_peer=False
             )
         case PeerSaid(_, RoundEnded()):
-            return state, ()  # it lands when all its pages have, which the streams know
+            return state, ()  # the page streams report when the round is complete
         case PeerSaid(_, message):
             said = type(message).__name__
-            return _give_up(state, f"The source said {said} out of turn.", order, context)
+            return _give_up(state, f"Unexpected message {said} from the source.", order, context)
         case VmLost(reason):
             return _give_up(state, reason, order, context, cleared=True)
         case DeadlinePassed():
             if isinstance(state, AwaitingSource):
-                waited = f"it did not come back within {patience_s(context.limits):g} s"
-                why = f"The source was lost: {state.reason}; {waited}."
+                waited = f"it did not reconnect within {patience_s(context.limits):g} s"
+                why = f"Lost the source: {state.reason}; {waited}."
                 return _give_up(state, why, order, context, tells_peer=False)
             if not isinstance(state, Listening):
                 return state, ()
             waited = f"within {context.limits.listen_max_s:g} s"
-            return _give_up(state, f"No source connected {waited}.", order, context)
+            return _give_up(state, f"The source did not connect {waited}.", order, context)
         case Decided(decision=Decision.ABORTED):
             return _clear(event, order, context, opened=opens_storage(state))
         case GuestPaused() | GuestSettled() | GuestResumed() | VmDestroyed() | LeaderHeard():
             return state, ()
         case _ if isinstance(event, AfterCommit | MissingCounted | LateLanded):
-            return state, ()  # counted for a source that did not wait for it
+            return state, ()  # post-copy results that the source did not wait for
     raise IllegalEvent(state, event)
 
 
@@ -248,7 +245,7 @@ def _after_prepared(
     context: NodeContext,
     now: float,
 ) -> Next:
-    """The store decides; nothing that the source says or that befalls it changes that."""
+    """Handle events once only the coordinator can decide, whatever the source sends or suffers."""
     match state, event:
         case Prepared(), VmLost():
             return replace(state, lost=True), ()
@@ -280,7 +277,7 @@ def _after_prepared(
         case Clearing(ended), Decided(decision=decision) if decision is ended.decision:
             return state, ()
 
-        # No other decision than the one that was carried out, and none to commit what was given up.
+        # A decision never changes, and a locally aborted attempt is never committed.
         case _, Decided():
             raise IllegalEvent(state, event)
         case ((Prepared() | Resuming() | Pulling()), _) if isinstance(event, OfTheEdge):
@@ -293,7 +290,7 @@ def _after_prepared(
     return state, ()
 
 
-# ---- What the steps do
+# ---- Transitions
 
 
 def _reserved(order: Reserve, context: NodeContext) -> SendToCoordinator:
@@ -309,21 +306,24 @@ def _round_received(order: Reserve, number: int, pages: int) -> SendToPeer:
 
 
 def _gathered(device: DeviceState, order: Reserve) -> Next:
-    """Pages and state are all here: prove it, if the source did."""
+    """Confirm the pages and the device state, with a digest if the source sent one."""
     if order.verify is Verify.OFF or not device.digest:
         return Received(), (SendToPeer(order.attempt, StateReceived(order.attempt, b"", 0.0)),)
     return Digesting(), (DigestMemory(order.attempt, order.verify),)
 
 
 def _all_here(are_open: bool, order: Reserve) -> Next:
-    """The last pages have landed beside S10; one word says both."""
+    """Handle the last pages of a pipelined switchover.
+
+    One reply confirms both pages and storage.
+    """
     if not are_open:
         return Opening(), ()
     return Prepared(), (SendToPeer(order.attempt, StorageOpened(order.attempt)),)
 
 
 def _open(order: Reserve) -> Action:
-    """Under the epoch that every end of the attempt leads to, from here on."""
+    """Open the disks under the next epoch, which both a commit and an abort lead to."""
     return agent.actions.OpenStorage(order.attempt, order.vm, Epoch(order.epoch + 1))
 
 
@@ -335,9 +335,7 @@ def _resuming(
     context: NodeContext,
     now: float,
 ) -> Next:
-    """S12: the VM is this node's. Its guest goes on at once, or when it is known which pages it
-    lacks.
-    """
+    """Resume the guest after the commit (S12); in post-copy, once the missing pages are known."""
     release = SetHolds(order.vm, epoch, released(context.holds, Hold.ATTEMPT))
     if missing is None:
         return Resuming(ended, epoch, now), (release,)
@@ -347,7 +345,10 @@ def _resuming(
 
 
 def _resumed(state: Resuming, order: Reserve, context: NodeContext, at_s: float) -> Next:
-    """S12 was over at `at_s`; the attempt goes on until the last page is here."""
+    """Record that the guest resumed at `at_s`.
+
+    A post-copy continues until the last page arrives.
+    """
     parts = (*state.ended.parts, Part("resume", max(0.0, at_s - state.since_s)))
     ended = replace(state.ended, term=context.term, parts=parts)
     announce = Announce(order.vm, state.epoch)
@@ -380,7 +381,7 @@ def _give_up(
 def _clear(
     decided: Decided, order: Reserve, context: NodeContext, *, opened: bool, cleared: bool = False
 ) -> Next:
-    """The attempt was aborted: nothing of it stays here."""
+    """Roll back an attempt that the coordinator aborted."""
     ended = carried_out(decided, context, False)
     actions: tuple[Action, ...] = (CloseStorage(order.vm, order.attempt),) if opened else ()
     actions = (*actions, CloseAttempt(order.attempt))

@@ -1,4 +1,4 @@
-"""The states of the target of a migration: each holds what is true in it, and nothing else."""
+"""States of the migration target. Each state carries only the data that is valid in it."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -29,20 +29,22 @@ from protocol.names import Epoch, Step
 
 @dataclass(frozen=True, slots=True)
 class Reserving:
-    """S3: memory is being populated, a worker started."""
+    """Populating memory and starting a worker (S3)."""
 
 
 @dataclass(frozen=True, slots=True)
 class Listening:
-    """S4: the place is ready; the source was expected from `since_s` on."""
+    """Reserved, and waiting since `since_s` for the source to connect (S4)."""
 
     since_s: float
 
 
 @dataclass(frozen=True, slots=True)
 class Receiving:
-    """S5 to S9: pages land. `landed` is the last round of which all have. `is_awaited`: the source
-    has decided to stop, so its guest stands still for those that come.
+    """Receiving pages (S5 to S9).
+
+    `last_round`: the last complete round. `in_blackout`: the source has decided to stop, so its
+    guest is paused while the remaining pages arrive.
     """
 
     landed: int = -1
@@ -51,8 +53,9 @@ class Receiving:
 
 @dataclass(frozen=True, slots=True)
 class AwaitingSource:
-    """S5 to S9: the connection broke at `since_s`. The memory is kept as it is for a source that
-    may come again.
+    """The connection broke at `since_s` (S5 to S9).
+
+    Memory is kept in case the source reconnects.
     """
 
     since_s: float
@@ -61,15 +64,16 @@ class AwaitingSource:
 
 @dataclass(frozen=True, slots=True)
 class Gathering:
-    """S9: the device state is here before the last pages are."""
+    """The device state arrived before the last pages (S9)."""
 
     device: DeviceState
 
 
 @dataclass(frozen=True, slots=True)
 class Preparing:
-    """S9 and S10 at once: the last pages are on their way, and the disks are being opened or
-    `are_open`. The source is told of neither before it can be told of both.
+    """Receiving the last pages (S9) while opening the disks (S10).
+
+    `are_open`: the disks are open. The source gets one reply when both are done.
     """
 
     device: DeviceState
@@ -78,8 +82,9 @@ class Preparing:
 
 @dataclass(frozen=True, slots=True)
 class Missing:
-    """So many pages do not come before the switch of a post-copy. `has_late`: what the guest wrote
-    after they were named is here, or missing, too.
+    """The number of pages that a post-copy leaves until after the switchover.
+
+    `has_late`: the pages dirtied after the discard bitmap have arrived or are counted as missing.
     """
 
     pages: int
@@ -88,17 +93,16 @@ class Missing:
 
 @dataclass(frozen=True, slots=True)
 class Digesting:
-    """S9: all is here, but for what is `missing`; the digest of these pages shall prove it. It is
-    taken once the late ones are among them.
-    """
+    """Computing the digest of all pages that are not `missing` (S9), once the late pages are in."""
 
     missing: Missing | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class Received:
-    """S7 or S9: the source was told that all is here, but for what is `missing`; it asks for the
-    disks next.
+    """All pages except those `missing` were confirmed (S7 or S9).
+
+    The source requests storage next.
     """
 
     missing: Missing | None = None
@@ -106,15 +110,16 @@ class Received:
 
 @dataclass(frozen=True, slots=True)
 class Opening:
-    """S10: the disks are being opened."""
+    """Opening the VM's disks (S10)."""
 
     missing: Missing | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class Prepared:
-    """S11: the source was told that the disks are open, and may have consented: only the decision
-    ends this.
+    """The disks are open and the source may have requested the commit (S11).
+
+    Only the coordinator's decision ends this state.
     """
 
     lost: bool = False
@@ -123,9 +128,11 @@ class Prepared:
 
 @dataclass(frozen=True, slots=True)
 class Pull:
-    """How it stands with the missing pages. `awaits_late`: the guest has to wait until it is known
-    which are. `broken_s`: since when the source cannot be asked. `has_left`: the source's life is
-    in no view any more.
+    """Progress of fetching the missing pages.
+
+    `awaits_late`: the guest cannot resume until the final set of missing pages is known.
+    `broken_s`: when the connection to the source was lost. `has_left`: the source's incarnation is
+    no longer in the view.
     """
 
     left_pages: int
@@ -137,7 +144,7 @@ class Pull:
 
 @dataclass(frozen=True, slots=True)
 class Resuming:
-    """S12: the VM is this node's; its guest makes its first step as soon as the lease lasts."""
+    """This node owns the VM (S12). The guest resumes as soon as the lease is valid."""
 
     ended: Ended
     epoch: Epoch
@@ -147,7 +154,7 @@ class Resuming:
 
 @dataclass(frozen=True, slots=True)
 class Pulling:
-    """S14: the guest runs, and waits where it comes to a page that is not here yet."""
+    """Post-copy (S14): the guest runs and blocks on pages that have not arrived."""
 
     ended: Ended
     epoch: Epoch
@@ -156,8 +163,9 @@ class Pulling:
 
 @dataclass(frozen=True, slots=True)
 class GivenUp:
-    """This side has ended alone; the row of the attempt is still open. `cleared`: nothing is left
-    here.
+    """The target aborted, and the coordinator has not yet closed the attempt.
+
+    `cleared`: the reserved VM has been destroyed.
     """
 
     told: GaveUp
@@ -166,14 +174,14 @@ class GivenUp:
 
 @dataclass(frozen=True, slots=True)
 class Clearing:
-    """The attempt was aborted; what was made for it goes."""
+    """The coordinator aborted the attempt, and the reserved VM is being destroyed."""
 
     ended: Ended
 
 
 @dataclass(frozen=True, slots=True)
 class Done:
-    """The decision was carried out here."""
+    """The coordinator's decision has been applied on this node."""
 
     ended: Ended
 
@@ -242,21 +250,21 @@ def step_of(state: State) -> Step:
 
 
 def opens_storage(state: State) -> bool:
-    """Something of the VM's disks may be open here, before that was said."""
+    """Return whether some of the VM's disks may be open although that has not been reported."""
     return isinstance(state, Opening | Preparing)
 
 
 def patience_s(limits: Limits) -> float:
-    """How long memory is kept for a source that is gone. It may notice that it is later, and then
-    has its own time to try: it is the one that gives up.
+    """Return how long memory is kept for a disconnected source.
+
+    The source may notice the break later and then has its own timeout. This one is longer, so that
+    the source is the one to give up.
     """
     return 3 * limits.resume_grace_s
 
 
 def deadline_s(state: State, limits: Limits) -> float:
-    """When a place that no source has come to is given back, and a guest whose source does not
-    come back is given up.
-    """
+    """Return the time at which waiting for the source times out in `state`, or infinity."""
     match state:
         case Listening(since_s):
             return since_s + limits.listen_max_s
@@ -269,23 +277,23 @@ def deadline_s(state: State, limits: Limits) -> float:
     return float("inf")
 
 
-# ---- The picture
+# ---- State diagram
 
 _FORWARD = (
     ("Reserving", "ReserveDone", "Listening"),
     ("Listening", "SourceConnected", "Receiving"),
-    ("Receiving", "CopyBroke: it may go on", "AwaitingSource"),
+    ("Receiving", "CopyBroke: resumable", "AwaitingSource"),
     ("AwaitingSource", "SourceReturned", "Receiving"),
     ("AwaitingSource", "DeadlinePassed", "GivenUp"),
     ("Receiving", "DeviceState", "Digesting"),
-    ("Receiving", "DeviceState: not to be verified", "Received"),
+    ("Receiving", "DeviceState: no verification", "Received"),
     ("Receiving", "DeviceState: before the last pages", "Gathering"),
     ("Gathering", "RoundLanded", "Digesting"),
-    ("Gathering", "RoundLanded: not to be verified", "Received"),
+    ("Gathering", "RoundLanded: no verification", "Received"),
     ("Receiving", "DeviceState: with storage", "Opening"),
     ("Receiving", "DeviceState: with storage, before the last pages", "Preparing"),
     ("Preparing", "RoundLanded", "Opening"),
-    ("Preparing", "RoundLanded: the disks are open", "Prepared"),
+    ("Preparing", "RoundLanded: storage open", "Prepared"),
     ("Preparing", "StorageFailed", "GivenUp"),
     ("Digesting", "MemoryDigested", "Received"),
     ("Received", "OpenStorage", "Opening"),
@@ -297,18 +305,22 @@ _FORWARD = (
     ("Resuming", "GuestResumed", "Done"),
     ("Resuming", "VmLost", "Done"),
     ("Receiving", "MissingCounted", "Received"),
-    *((was, "MissingCounted: they cannot be", "GivenUp") for was in ("Receiving", "Received")),
-    ("Received", "DeviceState: pages are missing, to be verified", "Digesting"),
-    ("Resuming", "GuestResumed: pages are missing", "Pulling"),
+    *((was, "MissingCounted: discard failed", "GivenUp") for was in ("Receiving", "Received")),
+    ("Received", "DeviceState: post-copy with verification", "Digesting"),
+    ("Resuming", "GuestResumed: pages missing", "Pulling"),
     *(
         (was, on, "Done")
         for was in ("Resuming", "Pulling")
-        for on in ("PullBroke: for good", "PeerLeft: and is gone", "DeadlinePassed: it is gone")
+        for on in (
+            "PullBroke: permanently",
+            "PeerLeft: unreachable",
+            "DeadlinePassed: source unreachable",
+        )
     ),
     ("Pulling", "PullDone", "Done"),
     ("Pulling", "VmLost", "Done"),
     ("GivenUp", "Decided aborted", "Clearing"),
-    ("GivenUp", "Decided aborted: all gone", "Done"),
+    ("GivenUp", "Decided aborted: already cleaned up", "Done"),
     ("Clearing", "VmDestroyed", "Done"),
     ("Reserving", "ReserveFailed", "GivenUp"),
     ("Opening", "StorageFailed", "GivenUp"),
@@ -331,14 +343,12 @@ MOVES: tuple[Move, ...] = (
     *(
         Move(was, on, "GivenUp")
         for was in _BEFORE_PREPARED
-        for on in ("PeerLost", "Abandoned", "out of turn", "VmLost")
+        for on in ("PeerLost", "Abandoned", "unexpected message", "VmLost")
     ),
     *(Move(was, "CopyBroke", "GivenUp") for was in _STREAMING),
     *(Move(was, "Decided aborted", "Clearing") for was in _BEFORE_PREPARED),
 )
-"""Every move that `step` makes from one state to another; what stands after a colon is its
-condition.
-"""
+"""Every state change that `target.step` can make. Text after a colon is the condition."""
 
 
 def diagram() -> str:

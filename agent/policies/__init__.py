@@ -1,8 +1,8 @@
-"""S7: how the rounds of a migration follow each other, and when and how they end.
+"""Migration policies: how pre-copy rounds are paced, and when and how they end (S7).
 
-A policy is asked after every round and answers with a decision that names its reason. It has no
-memory, no clock and no side effects: what it may build upon is in `Seen`. So it can be replayed,
-run in the simulation, and written in thirty lines.
+A policy is called after every round and returns a decision with a reason. It has no state, clock or
+side effects, and its only input is `Seen`, so it can be replayed and simulated. Start with
+`interface`; `basic` has the simplest examples.
 """
 
 from agent.policies.interface import Another, Decision, Policy, PostCopy, Seen, Stop

@@ -1,4 +1,4 @@
-"""Auto-converge, after QEMU: a guest that writes too fast gets less and less time to do so."""
+"""QEMU-style auto-converge: progressively throttle a guest that dirties memory too fast."""
 
 from dataclasses import dataclass
 from typing import ClassVar
@@ -16,8 +16,10 @@ from agent.policies.interface import (
 
 @dataclass(frozen=True)
 class AutoConverge(Policy):
-    """Every `patience` rounds that left more than `threshold` of what they sent, the throttle goes
-    up: to `initial` first, then by `step`, to `most` at the end.
+    """Raises the throttle after every `patience` rounds that dirtied more than `threshold` of what
+    they sent.
+
+    The throttle starts at `initial` and rises by `step` up to `most`.
     """
 
     name: ClassVar[str] = "auto-converge"
@@ -30,11 +32,11 @@ class AutoConverge(Policy):
     def __post_init__(self) -> None:
         if not 0 < self.initial <= self.most <= THROTTLE_MAX or self.step <= 0:
             raise ValueError(
-                f"initial {self.initial:g}, step {self.step:g} and most {self.most:g} must be more"
-                f" than 0, initial at most most, and most at most {THROTTLE_MAX:g}"
+                f"expected 0 < initial <= most <= {THROTTLE_MAX:g} and step > 0, got initial "
+                f"{self.initial:g}, step {self.step:g} and most {self.most:g}"
             )
         if self.threshold <= 0 or self.patience < 1:
-            raise ValueError("threshold must be more than 0, and patience at least 1 round")
+            raise ValueError("threshold must be greater than 0, and patience at least 1 round")
 
     def decide(self, seen: Seen) -> Decision:
         if stop := short_enough(seen, seen.downtime_s):
@@ -43,11 +45,12 @@ class AutoConverge(Policy):
         left = too_long(seen, seen.downtime_s)
         if not share:
             return Another(left)
-        return Another(f"{left} The guest loses {share * 100:.0f} % of its time.", throttle=share)
+        return Another(f"{left} The guest is throttled by {share * 100:.0f} %.", throttle=share)
 
     def throttle(self, seen: Seen) -> float:
-        """Follows from the rounds alone, told one after the other. A round that was calm does not
-        make up for one that was not, as in QEMU.
+        """Derive the throttle by replaying the rounds.
+
+        As in QEMU, a quiet round does not reset the count.
         """
         share, too_many = 0.0, 0
         for record in seen.rounds:

@@ -1,33 +1,34 @@
-"""The policies that only choose the moment: after so many rounds, or once the pause is short
-enough.
-"""
+"""Policies that only decide when to stop: after a number of rounds, or at the downtime target."""
 
 from dataclasses import dataclass
 from typing import ClassVar
 
 from agent.policies.interface import Another, Decision, Policy, PostCopy, Seen, Stop
-from protocol.units import format_ms
+from protocol.units import format_ms, plural
 
 
 def short_enough(seen: Seen, downtime_s: float) -> Stop | None:
-    """The end that every policy welcomes."""
+    """Return `Stop` if the remaining pages can be sent within the downtime target, otherwise
+    None.
+    """
     if not seen.fits(downtime_s):
         return None
     left = seen.left_pages
     copying_s = seen.copying_s(downtime_s)
-    return Stop(f"The {left} pages that are left travel within {format_ms(copying_s)}.")
+    return Stop(f"The remaining {plural(left, 'page')} can be sent within {format_ms(copying_s)}.")
 
 
 def too_long(seen: Seen, downtime_s: float) -> str:
+    """Describe how many pages remain and how many fit in the downtime target."""
     copying_s = seen.copying_s(downtime_s)
     fit = seen.pages_in(copying_s)
-    return f"{seen.left_pages} pages are left, of which {fit} travel in {format_ms(copying_s)}."
+    return f"{plural(seen.left_pages, 'page')} left; {fit} can be sent in {format_ms(copying_s)}."
 
 
 @dataclass(frozen=True)
 class Windows2008R2(Policy):
-    """Until what is left is small enough, or the rounds are used up; it never asks whether it
-    shrinks.
+    """Copies until the downtime target or the round limit is reached, without checking
+    convergence.
     """
 
     name: ClassVar[str] = "2008r2"
@@ -37,13 +38,16 @@ class Windows2008R2(Policy):
         if stop := short_enough(seen, target_s):
             return stop
         if len(seen.rounds) >= seen.rounds_max:
-            return Stop(f"All {seen.rounds_max} rounds are used up and {too_long(seen, target_s)}")
+            return Stop(
+                f"Reached the limit of {plural(seen.rounds_max, 'round')} with "
+                f"{too_long(seen, target_s)}"
+            )
         return Another(too_long(seen, target_s))
 
 
 @dataclass(frozen=True)
 class Downtime(Policy):
-    """Until what is left travels in the target downtime at the bandwidth that was measured."""
+    """Copies until the remaining pages fit in the downtime target at the measured bandwidth."""
 
     name: ClassVar[str] = "downtime"
 
@@ -54,19 +58,21 @@ class Downtime(Policy):
 
 @dataclass(frozen=True)
 class PostCopyAfter(Policy):
-    """After so many rounds the guest goes on at the target, and what is left follows it."""
+    """Switches to post-copy after `rounds` rounds, unless the downtime target is met first."""
 
     name: ClassVar[str] = "post-copy"
     rounds: int = 1
 
     def __post_init__(self) -> None:
         if self.rounds < 1:
-            raise ValueError(f"rounds is {self.rounds}; at least 1 comes before post-copy")
+            raise ValueError(f"rounds is {self.rounds}; post-copy needs at least 1 round first")
 
     def decide(self, seen: Seen) -> Decision:
         if stop := short_enough(seen, seen.downtime_s):
             return stop
         if len(seen.rounds) >= self.rounds:
-            rounds = "1 round is" if self.rounds == 1 else f"{self.rounds} rounds are"
-            return PostCopy(f"{rounds} over and {too_long(seen, seen.downtime_s)}")
+            rounds = "1 round" if self.rounds == 1 else f"{self.rounds} rounds"
+            return PostCopy(
+                f"Switching to post-copy after {rounds} with {too_long(seen, seen.downtime_s)}"
+            )
         return Another(too_long(seen, seen.downtime_s))

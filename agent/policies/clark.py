@@ -1,5 +1,7 @@
-"""Clark's rate adaptation (NSDI 2005): a round is sent a little faster than the guest wrote in the
-one before, so that a calm guest's migration leaves the wire to others.
+"""Rate adaptation from Clark et al. (NSDI 2005).
+
+Each round is sent slightly faster than the guest dirtied memory in the previous one, so migrating a
+quiet guest leaves bandwidth for other traffic.
 """
 
 from dataclasses import dataclass
@@ -13,11 +15,11 @@ _BYTES_PER_S_IN_MBIT = 125_000.0
 
 @dataclass(frozen=True)
 class Clark(Policy):
-    """R_i = last dirty rate + delta, from `low` on; ends when R would pass `high`, or so little is
-    left that it does not matter.
+    """Sends each round at the last dirty rate plus `delta`, and at least at `low`.
 
-    The rates are the paper's: 100, 50 and 500 Mbit/s. A limit of the migration's own takes the
-    place of `high`.
+    Stops when that rate would exceed `high`, or at most `enough_bytes` remain. The defaults are the
+    paper's: 100 (low), 50 (delta) and 500 Mbit/s (high). The migration's own rate limit replaces
+    `high`.
     """
 
     name: ClassVar[str] = "clark"
@@ -29,13 +31,13 @@ class Clark(Policy):
     def __post_init__(self) -> None:
         if not 0 < self.low_bytes_per_s <= self.high_bytes_per_s:
             raise ValueError(
-                f"low_bytes_per_s is {self.low_bytes_per_s:g}; it must be more than 0 and at most"
-                f" high_bytes_per_s, {self.high_bytes_per_s:g}"
+                f"low_bytes_per_s is {self.low_bytes_per_s:g}; it must be greater than 0 and at "
+                f"most high_bytes_per_s ({self.high_bytes_per_s:g})"
             )
         if self.delta_bytes_per_s <= 0:
             raise ValueError(
-                f"delta_bytes_per_s is {self.delta_bytes_per_s:g}; without more than 0 nothing"
-                " shrinks"
+                f"delta_bytes_per_s is {self.delta_bytes_per_s:g}; it must be greater than 0 for "
+                "the rounds to converge"
             )
 
     def _high(self, seen: Seen) -> float:
@@ -43,11 +45,14 @@ class Clark(Policy):
 
     def first(self, seen: Seen) -> Another:
         rate = min(self.low_bytes_per_s, self._high(seen))
-        return Another(f"All pages travel once, at {format_rate(rate)}.", rate)
+        return Another(f"Copying all pages at {format_rate(rate)}.", rate)
 
     def decide(self, seen: Seen) -> Decision:
         if seen.left_bytes <= self.enough_bytes:
-            return Stop(f"{seen.left_bytes} bytes are left, and {self.enough_bytes:g} are enough.")
+            return Stop(
+                f"Only {seen.left_bytes} bytes remain, within the threshold of "
+                f"{self.enough_bytes:g}."
+            )
         wanted, high = seen.dirty_bytes_per_s + self.delta_bytes_per_s, self._high(seen)
         if wanted > high:
             return Stop(

@@ -1,4 +1,4 @@
-"""What a policy is: what it may know, what it may answer, and the two questions it is asked."""
+"""The policy interface: its input (`Seen`), its decisions, and the `Policy` base class."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
@@ -10,19 +10,21 @@ from protocol.migration_options import AS_USUAL, MigrationOptions
 from protocol.names import PAGE_BYTES
 
 THROTTLE_MAX = 0.99
-"""A guest from which more is taken stands still, and that is a pause."""
+"""Throttling a guest more than this would amount to pausing it."""
 
 
 SCATTERED_PAGES_PER_S = 400_000
-"""How many pages that lie apart the processors are taken to move, until a round has shown it."""
+"""Assumed CPU limit on copying scattered pages, until a round has measured it."""
 
 COPYING_SHARE_MIN = 0.25
 
 
 @dataclass(frozen=True, slots=True)
 class Another:
-    """One more round. `rate_bytes_per_s`: the most that it may send, 0 for what the migration is
-    allowed anyway. `throttle`: the share of its time that is taken from the guest meanwhile.
+    """Copy another round.
+
+    `rate_bytes_per_s`: the round's rate limit; 0 leaves only the migration's own limit. `throttle`:
+    the fraction of CPU time taken from the guest during the round.
     """
 
     reason: str
@@ -32,14 +34,14 @@ class Another:
 
 @dataclass(frozen=True, slots=True)
 class Stop:
-    """Pause the guest, send what is left, and switch."""
+    """Pause the guest, send the remaining pages and switch over."""
 
     reason: str
 
 
 @dataclass(frozen=True, slots=True)
 class PostCopy:
-    """Switch now, and let the target fetch what is left while the guest runs there."""
+    """Switch over now. The target fetches the remaining pages while the guest runs there."""
 
     reason: str
 
@@ -49,12 +51,12 @@ Decision = Another | Stop | PostCopy
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """Everything that a policy may know of a migration.
+    """Everything that a policy knows about a migration.
 
-    `rounds`: those that have landed, oldest first. `pages`: of the VM. `travel`: what whoever asked
-    for the migration chose. `pause_max_s`: the node's own pause to aim at, `rounds_max`: how many
-    rounds 2008 R2 makes. `bound_rounds` and `bound_s`: where every policy is ended. `lag_s`: how
-    long the last round was on its way after it was sent.
+    `rounds`: the acknowledged rounds, oldest first. `pages`: the VM's size. `travel`: the
+    migration's options. `pause_max_s`: the node's default downtime target. `rounds_max`: the round
+    limit of Windows Server 2008 R2. `bound_rounds` and `bound_s`: hard limits for every policy.
+    `lag_s`: the time from sending the last round to its acknowledgement.
     """
 
     rounds: Sequence[RoundRecord]
@@ -66,11 +68,11 @@ class Seen:
     bound_s: float = 3600.0
     lag_s: float = 0.0
     switch_s: float = 0.0
-    """How long a switch takes besides its last pages."""
+    """The duration of a switchover, excluding its last pages."""
 
     @property
     def downtime_s(self) -> float:
-        """The pause to aim at: the one that was asked for, or else the node's own."""
+        """The downtime target: the migration's if it has one, otherwise the node's default."""
         return self.travel.downtime_s or self.pause_max_s
 
     @property
@@ -79,7 +81,7 @@ class Seen:
 
     @property
     def left_pages(self) -> int:
-        """Written while the last round travelled: what is still to be sent."""
+        """The pages dirtied during the last round, which remain to be sent."""
         return self.last.dirty_pages_at_end
 
     @property
@@ -88,22 +90,27 @@ class Seen:
 
     @property
     def dirty_bytes_per_s(self) -> float:
-        """How fast pages became dirty in the last round, each counted once."""
+        """The dirty rate in the last round, counting each page once."""
         return self.left_bytes / max(self.last.seconds, 1e-6)
 
     @property
     def goodput_bytes_per_s(self) -> float:
-        """The bandwidth to reckon with: that of the last round which had pages to send."""
+        """The bandwidth estimate, taken from the last round that sent any pages."""
         return self.pages_in(1.0) * PAGE_BYTES
 
     @property
     def copied_s(self) -> float:
-        """How long all rounds but the first have taken; that one takes what it takes."""
+        """The total duration of all rounds after the first, which is not subject to a time
+        limit.
+        """
         return sum(record.seconds for record in self.rounds[1:])
 
     def pages_in(self, seconds: float) -> int:
-        """How many pages travel in `seconds`, within the limit that was asked for: a short round
-        may have slipped through in one burst. Round 0's pages lie together, and written ones apart.
+        """Return how many pages can be sent in `seconds`.
+
+        The result is capped by the rate limit, since a short round may have gone out in one burst.
+        An estimate from round 0 is capped too, because its pages are contiguous and dirty ones are
+        scattered.
         """
         busy = next((record for record in reversed(self.rounds) if record.pages > 0), None)
         if busy is None:
@@ -116,13 +123,17 @@ class Seen:
         return int(pages * seconds)
 
     def copying_s(self, pause_s: float) -> float:
-        """What of a pause is for pages. Some is, also of one that is too short for any switch."""
+        """Return the part of a pause that is available for pages: at least `COPYING_SHARE_MIN` of
+        it.
+        """
         return max(pause_s - self.switch_s, COPYING_SHARE_MIN * pause_s)
 
     def fits(self, pause_s: float) -> bool:
-        """Whether a pause is long enough for what is left. What the guest has written while the
-        last round was on its way, and nobody has counted yet, is left, too. A busy target may take
-        much longer than that round, in which a guest that was quiet for a moment wrote nothing.
+        """Return whether the remaining pages can be sent within a pause of `pause_s`.
+
+        This includes an estimate of the pages dirtied during `lag_s`. It uses at least the average
+        dirty rate, because a busy target may lag much longer than a short round in which the guest
+        happened to be quiet.
         """
         written = sum(record.dirty_pages_at_end for record in self.rounds)
         usual_per_s = written / max(sum(record.seconds for record in self.rounds), 1e-6)
@@ -131,26 +142,27 @@ class Seen:
 
 
 class Policy(ABC):
-    """Answers after every round what comes next.
+    """Decides after every round how a migration continues.
 
-    Subclasses are frozen dataclasses, whose fields are the numbers that may be chosen with the
-    name. An object is made for each question, so it cannot remember anything.
+    Subclasses are frozen dataclasses whose fields are the policy's numeric parameters. A new
+    instance is created for each decision, so a policy cannot keep state.
     """
 
     name: ClassVar[str]
 
     def first(self, seen: Seen) -> Another:
-        """How all pages travel, before anything is known; `seen.rounds` is empty."""
-        return Another("All pages travel once.")
+        """Return the rate and throttle for the first round. `seen.rounds` is empty."""
+        return Another("Copying all pages.")
 
     @abstractmethod
     def decide(self, seen: Seen) -> Decision:
-        """What follows the round that has just landed."""
+        """Return what to do after the round that was just acknowledged."""
 
 
 def travelled(record: RoundRecord) -> int:
-    """The pages of a round that took time on the wire: what is zero, or on the target, hardly does,
-    and counts only where there was nothing else.
+    """Return the round's pages that took transfer time.
+
+    Zero and cached pages cost almost nothing, and count only if the round had no others.
     """
     return record.pages - record.zero_pages - record.kept_pages or record.pages
 

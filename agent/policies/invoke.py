@@ -1,5 +1,7 @@
-"""A policy's answer is believed only after it was looked at: whoever wrote it, it may not break the
-node, keep a guest throttled, or go on for ever.
+"""Guarded policy calls.
+
+A policy may be third-party code, so its decisions are validated: it must not crash the node, keep a
+guest throttled or run forever.
 """
 
 import math
@@ -16,36 +18,46 @@ from agent.policies.interface import (
     Stop,
 )
 from protocol.migration_options import RATE_BYTES_PER_S_MIN
+from protocol.units import plural
 
 REASON_MAX = 400
-"""Characters that are kept of what a policy says."""
+"""A policy's reason is truncated to this many characters."""
 
 
 @dataclass(frozen=True, slots=True)
 class Failed:
-    """The policy cannot be followed: the attempt ends, and the guest stays where it is."""
+    """The policy raised or returned an invalid decision.
+
+    The attempt is aborted and the guest stays.
+    """
 
     reason: str
 
 
 def ask(policy: Policy, seen: Seen) -> Decision | Failed:
-    """What comes next: `first` before any round, `decide` after each."""
+    """Return the validated result of `policy.first` before any round, or of `policy.decide` after
+    one.
+    """
     try:
         decision = policy.decide(seen) if seen.rounds else policy.first(seen)
         reason = _wrong(decision, seen)
-    except (Exception, SystemExit) as error:  # a plug-in is somebody else's program
-        after = f"after {len(seen.rounds)} rounds" if seen.rounds else "before the first round"
+    except (Exception, SystemExit) as error:  # plug-ins can raise anything
+        after = (
+            f"after {plural(len(seen.rounds), 'round')}"
+            if seen.rounds
+            else "before the first round"
+        )
         said = f"{type(error).__name__}: {error}".rstrip(": .")
-        return Failed(_line(f"The migration policy {policy.name!r} broke {after}: {said}."))
+        return Failed(_line(f"The migration policy {policy.name!r} failed {after}: {said}."))
     if reason:
-        return Failed(_line(f"The migration policy {policy.name!r} answered with {reason}."))
+        return Failed(_line(f"The migration policy {policy.name!r} returned {reason}."))
     return _bounded(decision, seen)
 
 
 def _wrong(decision: Any, seen: Seen) -> str:
-    """What no decision may be; nothing if it is one."""
+    """Return what is wrong with the decision, or an empty string if it is valid."""
     if not isinstance(decision, Another | Stop | PostCopy):
-        return f"{type(decision).__name__}, which is no Another, Stop or PostCopy"
+        return f"{type(decision).__name__} instead of Another, Stop or PostCopy"
     reason: Any = decision.reason
     if not (reason and isinstance(reason, str)):
         return f"{type(decision).__name__} without a reason"
@@ -63,22 +75,22 @@ def _wrong(decision: Any, seen: Seen) -> str:
 
 
 def _bounded(decision: Decision, seen: Seen) -> Decision:
-    """The decision in plain words and numbers; the end of a policy that finds none."""
+    """Normalise the decision's types, and turn it into `Stop` if a hard limit has been reached."""
     reason = _line(decision.reason)
     match decision:
         case Stop():
             return Stop(reason)
         case PostCopy():
             return PostCopy(reason)
-    left = f"and {seen.left_pages} pages are left." if seen.rounds else ""
+    left = f"with {plural(seen.left_pages, 'page')} left." if seen.rounds else ""
     if len(seen.rounds) >= seen.bound_rounds:
-        return Stop(f"No migration makes more than {seen.bound_rounds} rounds, {left}")
+        return Stop(f"Reached the hard limit of {plural(seen.bound_rounds, 'round')} {left}")
     if seen.copied_s >= seen.bound_s:
-        return Stop(f"No migration copies for more than {seen.bound_s:g} s, {left}")
+        return Stop(f"Reached the hard limit of {seen.bound_s:g} s of copying {left}")
     return Another(reason, float(decision.rate_bytes_per_s), float(decision.throttle))
 
 
 def _line(text: str) -> str:
-    """One line, of which every message has room."""
+    """Collapse the text to one line that fits in any message."""
     line = " ".join(text.split())
     return line if len(line) <= REASON_MAX else f"{line[: REASON_MAX - 1]}…"

@@ -1,4 +1,4 @@
-"""The downtime ramp: the pause to aim at grows step by step, but only while nothing shrinks."""
+"""The downtime ramp: raise the downtime target step by step while pre-copy is not converging."""
 
 from dataclasses import dataclass
 from typing import ClassVar
@@ -10,9 +10,10 @@ from protocol.units import format_ms
 
 @dataclass(frozen=True)
 class Ramp(Policy):
-    """A calm guest gets the short pause, a busy one the shortest that ends it: the target goes up
-    by its own length, at most to `steps` times, each time that `patience` rounds together have not
-    brought what is left down to `shrinks` of what it was.
+    """Gives a quiet guest the short pause, and a busy one the shortest pause that lets it finish.
+
+    Whenever `patience` rounds fail to reduce the remaining pages to `shrinks` of their earlier
+    number, the target grows by its initial value, up to `steps` times that value.
     """
 
     name: ClassVar[str] = "ramp"
@@ -22,7 +23,7 @@ class Ramp(Policy):
 
     def __post_init__(self) -> None:
         if self.steps < 1 or self.patience < 1 or not 0 < self.shrinks <= 1:
-            raise ValueError("steps and patience must be at least 1, and shrinks 0 to 1")
+            raise ValueError("steps and patience must be at least 1, and shrinks between 0 and 1")
 
     def decide(self, seen: Seen) -> Decision:
         step = self.step(seen)
@@ -31,11 +32,11 @@ class Ramp(Policy):
             return stop
         if step == 1:
             return Another(too_long(seen, target_s))
-        grown = f"The target has grown to {format_ms(target_s)}, since nothing shrinks."
+        grown = f"Not converging, so the downtime target is now {format_ms(target_s)}."
         return Another(f"{too_long(seen, target_s)} {grown}")
 
     def step(self, seen: Seen) -> int:
-        """Which step the rounds have led to, from 1."""
+        """Return the current multiple of the downtime target, starting at 1."""
         step, stalled, mark = 1, 0, float("inf")
         for record in seen.rounds:
             left = record.dirty_pages_at_end

@@ -1,4 +1,4 @@
-"""Which policies a node has, and how one is named: `NAME` or `NAME:number=VALUE,number=VALUE`."""
+"""Policy lookup by specification: `NAME` or `NAME:parameter=VALUE,parameter=VALUE`."""
 
 import dataclasses
 from collections.abc import Iterable, Mapping
@@ -18,14 +18,15 @@ DEFAULT_POLICY = names.POLICIES[0]
 
 @dataclass(frozen=True, slots=True)
 class Shelf:
-    """The policies by their names. `broken`: plug-ins that could not be loaded, and why."""
+    """A node's policies by name. `broken`: plug-ins that failed to load, with the reason."""
 
     known: Mapping[str, type[Policy]]
     broken: Mapping[str, str] = field(default_factory=dict)
 
     def find(self, text: str) -> Policy:
-        """The policy of that name and those numbers; no name means the default. `Refused` says
-        what is wrong.
+        """Create the policy for a specification; an empty one selects the default.
+
+        Raises `Refused` for an unknown name or invalid parameters.
         """
         name, _, numbers = (text or DEFAULT_POLICY).partition(":")
         kind = self.known.get(name) or self.known.get(name.lower())
@@ -34,17 +35,17 @@ class Shelf:
         if kind is None:
             choice = ", ".join(sorted(self.known))
             raise Refused(
-                f"There is no migration policy {name!r} on this node; there are {choice}."
+                f"There is no migration policy {name!r} on this node; choose one of {choice}."
             )
         try:
             return kind(**_chosen(kind, numbers))
         except Refused:
             raise
-        except Exception as error:  # a plug-in's own check may raise whatever it likes
-            raise Refused(f"The migration policy {text!r} is not possible: {error}.") from error
+        except Exception as error:  # a plug-in's validation can raise anything
+            raise Refused(f"Invalid migration policy {text!r}: {error}.") from error
 
     def why_not(self, text: str) -> str | None:
-        """Why a migration cannot follow that policy; None if it can."""
+        """Return why the specification cannot be used, or None if it can."""
         try:
             self.find(text)
         except Refused as refused:
@@ -52,7 +53,7 @@ class Shelf:
         return None
 
     def joined(self, kinds: Iterable[type[Policy]], broken: Mapping[str, str]) -> "Shelf":
-        """With plug-ins beside what is here."""
+        """Return a registry with these plug-ins added."""
         known = {**self.known, **{kind.name: kind for kind in kinds}}
         return Shelf(known, {**self.broken, **broken})
 
@@ -66,13 +67,18 @@ def _chosen(kind: type[Policy], numbers: str) -> dict[str, float]:
         name, _, value = part.partition("=")
         if name not in fields:
             there = ", ".join(fields) or "none"
-            raise Refused(f"The migration policy {kind.name!r} has no {name!r}; it has {there}.")
+            raise Refused(
+                f"The migration policy {kind.name!r} has no parameter {name!r}; its parameters: "
+                f"{there}."
+            )
         try:
             is_whole = isinstance(fields[name].default, int)
             chosen[name] = int(value) if is_whole else float(value)
         except ValueError:
-            wanted = "a whole number" if is_whole else "a number"
-            raise Refused(f"{name} of {kind.name!r} is {value!r}; it must be {wanted}.") from None
+            wanted = "an integer" if is_whole else "a number"
+            raise Refused(
+                f"Parameter {name} of {kind.name!r} is {value!r}; it must be {wanted}."
+            ) from None
     return chosen
 
 

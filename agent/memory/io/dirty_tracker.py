@@ -1,7 +1,7 @@
-"""Which pages a guest wrote since the last look, behind one interface.
+"""Dirty page tracking: one interface with a kernel and a software implementation.
 
-Whoever copies pages looks first and reads them afterwards: a write in between is found by the next
-look, so none is ever lost.
+Callers scan first and read the pages afterwards. A write in between shows up in the next scan, so
+none is lost.
 """
 
 import mmap
@@ -22,42 +22,42 @@ KERNEL = "kernel"
 MAP = "map"
 PREFERENCES = ("auto", KERNEL, MAP)
 _GAP_PAGES = 512
-"""Where so many pages lie between two, looking twice costs less than looking at those, too."""
+"""For a gap of this many pages, two scans are cheaper than one that includes the gap."""
 
 _PROBE_PAGES = 16
 _PROBE_PAGE = 11
 
 
 class DirtyTracker(Protocol):
-    """`begin` a copy by forgetting what was written before; then `collect` it, again and again.
+    """Finds the pages that a guest has written. Call `begin` to reset, then `collect` repeatedly.
 
-    `peek` and `take` are for those who copy, of pages that they are about to read. Several threads
-    may ask at once.
+    Senders use `peek` and `take` on the pages that they are about to read. Several threads may call
+    at once.
     """
 
     name: str
     marks_first: bool
-    """A mark is there before anybody can read what was written."""
+    """A page's dirty bit is set before the written data becomes visible."""
 
     def begin(self) -> None: ...
 
     def collect(self) -> Runs:
-        """The pages written since they were last watched; now they are watched again."""
+        """Return the dirty pages and clear their dirty bits."""
 
     def look(self) -> Runs:
-        """The same pages, and the next look finds them again."""
+        """Return the dirty pages without clearing their dirty bits."""
 
     def peek(self, among: Runs) -> Runs:
-        """As `look`, but only pages of this set, and maybe some between them."""
+        """Like `scan`, but limited to `among` and possibly the gaps within it."""
 
     def take(self, among: Runs) -> Runs:
-        """As `collect`, but only pages of this set, and maybe some between them."""
+        """Like `collect`, but limited to `among` and possibly the gaps within it."""
 
     def close(self) -> None: ...
 
 
 class KernelTracker:
-    """The kernel finds the pages, in the page table of the worker that writes them."""
+    """Tracks writes in the worker's page table, using userfaultfd and PAGEMAP_SCAN."""
 
     name = KERNEL
     marks_first = True
@@ -85,9 +85,10 @@ class KernelTracker:
 
 
 class MarkMap:
-    """One byte a page in a memfd, which guests set after they wrote the page.
+    """A shared dirty map in a memfd. The guest sets a page's byte after writing the page.
 
-    A byte and not a bit: two processes that change bits of one word would lose some.
+    It uses bytes instead of bits, because two processes that update bits of one word would lose
+    updates.
     """
 
     def __init__(self, fd: int, pages: int) -> None:
@@ -108,7 +109,10 @@ class MarkMap:
 
 
 class MapTracker:
-    """Guests mark what they write; it works on every kernel, but only with guests that do."""
+    """Software tracking through a `DirtyMap`.
+
+    It works on any kernel, but needs a cooperating guest.
+    """
 
     name = MAP
     marks_first = False
@@ -121,9 +125,9 @@ class MapTracker:
 
     def collect(self) -> Runs:
         marks = self._marked.marks
-        seen = marks.astype(np.bool_)  # a copy: guests go on marking meanwhile
-        # Only marks that were seen are cleared: one that was set after the copy stays for the next
-        # look, and one that was set again names a page that is yet to be read.
+        seen = marks.astype(np.bool_)  # copy, since the guest keeps writing
+        # Clear only the marks in the copy. One set after the copy stays for the next scan, and one
+        # set again belongs to a page that has yet to be read.
         marks[seen] = 0
         return runs_from_map(seen)
 
@@ -144,7 +148,7 @@ class MapTracker:
 
 
 class IdleTracker:
-    """Nobody writes the pages of a VM without a worker."""
+    """The tracker for a VM without a worker, whose pages never change."""
 
     name = "idle"
     marks_first = True
@@ -169,34 +173,40 @@ class IdleTracker:
 
 
 def why_untracked(error: OSError) -> str:
-    """The words for a look that failed: a worker that dies takes its page table along."""
-    return f"the guest's writes cannot be found: {error.strerror}."
+    """Describe a failed scan, which happens when the worker and its page table are gone."""
+    return f"dirty page tracking failed: {error.strerror}."
 
 
 def choose_tracker(
     preference: str = "auto", probe: Callable[[], str | None] | None = None
 ) -> tuple[str, str]:
-    """The tracker for this machine and the reason for it, as a sentence that the agent reports."""
-    assert preference in PREFERENCES, f"{preference!r} is none of {PREFERENCES}"
+    """Return the tracker for this machine, and a sentence that explains the choice."""
+    assert preference in PREFERENCES, f"{preference!r} is not one of {PREFERENCES}"
     if preference == MAP:
-        return MAP, "Guests mark the pages they write, as the settings ask."
+        return MAP, "Guests mark the pages they write, as configured."
     wrong = (probe or probe_kernel)()
     if wrong is None:
-        return KERNEL, "The kernel tracks writes (userfaultfd and PAGEMAP_SCAN): tried, and exact."
-    return MAP, f"Guests mark the pages they write, because the kernel cannot track: {wrong}."
+        return (
+            KERNEL,
+            "The kernel tracks writes (userfaultfd and PAGEMAP_SCAN); the self-test passed.",
+        )
+    return (
+        MAP,
+        f"Guests mark the pages they write, because kernel tracking is unavailable: {wrong}.",
+    )
 
 
 def probe_kernel() -> str | None:
-    """What is wrong with the kernel's tracking; None after it named a page that a child wrote.
+    """Test kernel tracking on a child process. Return the failure, or None if it works.
 
-    It is tried and not asked for: some kernels accept the calls and then report nothing. To be
-    called before there is an event loop, or from a thread, since it waits for a child.
+    A real test is needed because some kernels accept the calls and then report nothing. It waits
+    for the child, so call it before the event loop starts or from a thread.
     """
     memory = VmMemory.create("probe", _PROBE_PAGES * PAGE_BYTES)
     here, there = os.pipe(), os.pipe()
     pid = os.fork()
     if pid == 0:
-        os.close(here[1])  # else the child would wait for itself
+        os.close(here[1])  # otherwise the child would never see EOF
         os.close(there[0])
         _write_one_page_when_told(memory, here[0], there[1])
     try:
@@ -215,7 +225,7 @@ def probe_kernel() -> str | None:
 def _wrong_of(pid: int, to_child: int, from_child: int) -> str | None:
     answer = os.read(from_child, 400).decode()
     if not answer.isdecimal():
-        return answer or "the probe ended without an answer"
+        return answer or "the probe exited without a result"
     scan = PagemapScan(pid, int(answer), _PROBE_PAGES)
     try:
         scan.written(protect=True)
@@ -224,11 +234,15 @@ def _wrong_of(pid: int, to_child: int, from_child: int) -> str | None:
         found = scan.written(protect=True).numbers().tolist()
     finally:
         scan.close()
-    return None if found == [_PROBE_PAGE] else f"page {_PROBE_PAGE} was written, it found {found}"
+    return (
+        None
+        if found == [_PROBE_PAGE]
+        else f"page {_PROBE_PAGE} was written, but the scan found {found}"
+    )
 
 
 def _write_one_page_when_told(memory: VmMemory, told: int, answers: int) -> None:
-    """In the forked child: never returns."""
+    """Run the probe's child: write one page on request. Never returns."""
     try:
         mine = VmMemory(os.dup(memory.fd), memory.memory_bytes)
         mine.populate()
@@ -237,7 +251,7 @@ def _write_one_page_when_told(memory: VmMemory, told: int, answers: int) -> None
         if os.read(told, 1):
             mine.array[_PROBE_PAGE, 3] = 1
         os.write(answers, b"w")
-        os.read(told, 1)  # the parent reads this process's page table until it closes the pipe
+        os.read(told, 1)  # stay alive until the parent has read the page table
     except BaseException as error:
         os.write(answers, str(getattr(error, "strerror", None) or error).encode()[:400])
     finally:

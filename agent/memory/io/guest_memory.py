@@ -1,4 +1,4 @@
-"""A VM's memory: real pages in a memfd that the agent and the VM's worker both map."""
+"""A VM's memory: a memfd that both the agent and the VM's worker map."""
 
 import concurrent.futures
 import ctypes
@@ -19,23 +19,23 @@ from protocol.names import PAGE_BYTES
 
 CHUNK_BYTES = 64 << 20
 SAMPLE_EVERY_PAGES = 64
-"""One page in this many is looked at by a sampled digest; page 0, the registers, is one of them."""
+"""A sampled digest covers one page in this many, including page 0, which holds the registers."""
 
 POPULATED_AT_ONCE = 2
-"""Chunks that are populated side by side: the kernel spends its time on clearing pages."""
+"""Chunks populated in parallel. The time goes into the kernel zeroing pages."""
 
 _HASHED_AT_ONCE_PAGES = 1024
 _MADV_COLD, _MADV_POPULATE_WRITE, _MADV_COLLAPSE = 20, 23, 25
 _EINVAL = 22
 
-# Functions called through ctypes release the interpreter lock, so a thread that populates or
-# frees gigabytes does not delay the event loop. The methods of `mmap.mmap` would.
+# Calls through ctypes release the GIL, so populating or freeing gigabytes in a thread does not
+# stall the event loop. The methods of `mmap.mmap` would hold it.
 _libc = ctypes.CDLL(None, use_errno=True)
 _libc.madvise.argtypes = (ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int)
 
 
 def available_bytes() -> int:
-    """How much memory this machine can still give, as the kernel estimates it."""
+    """Return the kernel's estimate of the available memory."""
     for line in Path("/proc/meminfo").read_text().splitlines():
         if line.startswith("MemAvailable:"):
             return int(line.split()[1]) * 1024
@@ -43,17 +43,17 @@ def available_bytes() -> int:
 
 
 def refuse_size(memory_bytes: int, available: int) -> None:
-    """Refuse a size of memory that no VM on this machine can have, naming what would be right."""
+    """Raise `Refused` for an invalid memory size, or `NoMemory` if it exceeds `available`."""
     if memory_bytes <= 0:
         raise Refused(
-            f"A VM cannot have {memory_bytes} bytes of memory; "
-            f"give it a multiple of {PAGE_BYTES} bytes greater than 0."
+            f"Invalid VM memory size {memory_bytes}: expected a positive multiple of {PAGE_BYTES} "
+            "bytes."
         )
     if memory_bytes % PAGE_BYTES:
         near = memory_bytes + PAGE_BYTES - memory_bytes % PAGE_BYTES
         raise Refused(
-            f"A VM's memory is whole pages of {PAGE_BYTES} bytes, and {memory_bytes} bytes are "
-            f"not; {near} would be."
+            f"Invalid VM memory size {memory_bytes}: expected a multiple of {PAGE_BYTES} bytes, "
+            f"such as {near}."
         )
     if memory_bytes > available:
         raise NoMemory(
@@ -63,11 +63,11 @@ def refuse_size(memory_bytes: int, available: int) -> None:
 
 
 class VmMemory:
-    """The pages of one VM, shared with its worker by `fd`.
+    """The pages of one VM, shared with its worker through `fd`.
 
-    `populate`, `digest` and `close` may be called from threads and take long for large VMs; a
-    closed memory must not be used any more, by whoever still has a view of it. Only a memory that
-    is mapped `by_page` can have its writes tracked, and only another can be given huge pages.
+    `populate`, `digest` and `close` are slow for large VMs and may be called from threads. Existing
+    views must not be used after `close`. Write tracking requires a `by_page` mapping; huge pages
+    require the other kind.
     """
 
     def __init__(self, fd: int, memory_bytes: int, *, by_page: bool = True) -> None:
@@ -81,7 +81,7 @@ class VmMemory:
 
     @classmethod
     def create(cls, name: str, memory_bytes: int) -> "VmMemory":
-        """New memory of zero pages, none of them populated yet."""
+        """Create zeroed memory with no pages populated yet."""
         refuse_size(memory_bytes, available_bytes())
         fd = memfd_create(f"vm-{name}"[:200])
         try:
@@ -90,19 +90,18 @@ class VmMemory:
         except OSError as error:
             os.close(fd)
             raise NoMemory(
-                f"The machine could not give {memory_bytes} bytes of memory for {name} "
-                f"({error.strerror}); free some, or make the VM smaller."
+                f"Could not allocate {memory_bytes} bytes of memory for {name} "
+                f"({error.strerror}); free some memory or make the VM smaller."
             ) from error
         except BaseException:
             os.close(fd)
             raise
 
     def populate(self, progress: Callable[[int], bool] | None = None) -> bool:
-        """Take all pages from the machine now, so that no copy waits for them later; as huge ones
-        where it has them.
+        """Allocate all pages now, as huge pages if possible, so that later copies do not fault.
 
-        After each chunk `progress` hears how many bytes there are; it says False to stop there,
-        and then so does `populate`. The contents of pages stay what they are.
+        `progress` is called after each chunk with the bytes done. If it returns False, this stops
+        and returns False. Page contents are preserved.
         """
         with concurrent.futures.ThreadPoolExecutor(POPULATED_AT_ONCE, "populate") as pool:
             chunks = [
@@ -117,8 +116,10 @@ class VmMemory:
         return True
 
     def map_populated(self, progress: Callable[[int], bool]) -> bool:
-        """The same where another process has populated the memory: all that is left to do is to
-        map its pages here, many at a time, which reading them does at a quarter of the cost.
+        """Like `populate`, for memory that another process has already populated.
+
+        The pages only need to be mapped. Reading them maps many per fault, at a quarter of the
+        cost.
         """
         for start, end in self._chunks():
             self.array[start // PAGE_BYTES : end // PAGE_BYTES, 0].max()
@@ -127,7 +128,7 @@ class VmMemory:
         return True
 
     def _chunks(self) -> list[tuple[int, int]]:
-        """Where each begins and ends, in bytes."""
+        """Return the (start, end) byte offsets of each chunk."""
         starts = range(0, self.memory_bytes, CHUNK_BYTES)
         return [(start, min(start + CHUNK_BYTES, self.memory_bytes)) for start in starts]
 
@@ -135,28 +136,32 @@ class VmMemory:
         length = end - start
         self._collapse(start, end)
         if _libc.madvise(self.address + start, length, _MADV_POPULATE_WRITE) == 0:
-            # Populating counts as a use of each page. At the next, which is when the VM leaves, the
-            # kernel would move the page to its active ones: a third of what `sendfile` costs.
+            # Populating counts as one access. On the next, when the VM migrates away, the kernel
+            # would move each page to the active list, which is a third of the cost of `sendfile`.
             _libc.madvise(self.address + start, length, _MADV_COLD)
             return
         error = ctypes.get_errno()
         if error != _EINVAL:
             raise NoMemory(
-                f"The machine could not give {length} bytes of a VM's memory "
-                f"({os.strerror(error)}); free some, or make the VM smaller."
+                f"Could not allocate {length} bytes of VM memory ({os.strerror(error)}); free "
+                "some memory or make the VM smaller."
             )
-        os.posix_fallocate(self.fd, start, length)  # kernels before 5.14 do not know the advice
+        os.posix_fallocate(self.fd, start, length)  # MADV_POPULATE_WRITE needs Linux 5.14
 
     def _collapse(self, start: int, end: int) -> None:
-        """The kernel sends and frees a huge page as one. It makes them where a page is there
-        already, since 6.1, unless it has no room or may not: then pages stay small, and are slower.
+        """Try to back the range with huge pages, which the kernel sends and frees faster.
+
+        MADV_COLLAPSE needs Linux 6.1 and one existing page in each huge page. If it fails or is not
+        permitted, the pages stay small.
         """
         self.array[start // PAGE_BYTES : end // PAGE_BYTES : HUGE_BYTES // PAGE_BYTES, 0].max()
         _libc.madvise(self.address + start, end - start, _MADV_COLLAPSE)
 
     def digest(self, sampled: bool, missing: PageMap | None = None) -> bytes:
-        """A hash of all pages, or of a sample; only of a paused VM does it say anything. Of those
-        that are `missing` only the places count: to read one would make it, of zeros.
+        """Return a hash of all pages or of a sample. It is meaningful only while the VM is paused.
+
+        Of `missing` pages only the positions are hashed, because reading one would fill it with
+        zeros.
         """
         runs = all_pages(self.pages) if missing is None else runs_from_map(~missing)
         hashed = xxhash.xxh3_128(np.array([runs.starts, runs.ends], "<i8").tobytes())
@@ -169,12 +174,12 @@ class VmMemory:
         return hashed.digest()
 
     def close(self) -> None:
-        """Give the pages back to the machine at once, even if somebody still has a view of them."""
+        """Free the pages immediately, even if views of them still exist."""
         if self._closed:
             return
         self._closed = True
         for start, end in self._chunks():
             _libc.madvise(self.address + start, end - start, mmap.MADV_REMOVE)
-        # The empty mapping goes with the last view of it.
+        # The empty mapping is removed when its last view is released.
         self.view, self.array = memoryview(b""), np.empty((0, 512), np.uint64)
         os.close(self.fd)

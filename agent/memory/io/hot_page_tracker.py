@@ -1,6 +1,4 @@
-"""A tracker for who looks again and again: it spares a guest what being watched costs, where it
-writes all the time.
-"""
+"""A dirty tracker for repeated scans that avoids write faults on hot pages."""
 
 import time
 from collections.abc import Callable
@@ -11,14 +9,18 @@ from agent.memory.page_runs import Runs, union
 
 
 def sparing(tracker: DirtyTracker, pages: int) -> DirtyTracker:
-    """For a migration. Where a guest marks what it writes there is nothing to spare it."""
+    """Wrap a kernel tracker for a migration.
+
+    Other trackers cause no faults and are returned as is.
+    """
     return SparingTracker(tracker, pages) if tracker.name == KERNEL else tracker
 
 
 class SparingTracker:
-    """`tracker`, but a page may still be found for some looks after it was written last.
+    """Wraps `tracker` and leaves hot regions unprotected.
 
-    Pages that are not watched are those that `tracker` finds until it is told to watch them again.
+    `tracker` reports those as dirty until they are protected again, so a page may be reported for a
+    few scans after its last write.
     """
 
     def __init__(

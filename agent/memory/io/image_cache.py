@@ -1,4 +1,4 @@
-"""The memory of VMs that have left this node, kept within a budget until they come back."""
+"""A cache of the memory of VMs that migrated away, which is reused if they return."""
 
 import asyncio
 import time
@@ -19,8 +19,10 @@ HASHED_AT_ONCE_PAGES = 256
 
 
 class KeptImages:
-    """At most `budget_bytes` of the node's memory is images, none by default. They give way to VMs
-    that need it. `told` hears what there is after each change.
+    """Holds up to `budget_bytes` of images (default: none), and evicts them when VMs need the
+    memory.
+
+    `on_change` is called with the cache's contents after each change.
     """
 
     def __init__(
@@ -41,8 +43,9 @@ class KeptImages:
         self._told(ImagesKept(self._budget.images))
 
     async def keep(self, vm: VmName, memory: VmMemory, used_bytes: int) -> None:
-        """Take the memory over: it is kept beside VMs that have `used_bytes`, or given back to the
-        machine.
+        """Take ownership of `memory`.
+
+        Cache it if it fits beside the VMs' `used_bytes`, or free it.
         """
         stays, gone = self._budget.keep(vm, memory.memory_bytes, used_bytes)
         freed = [self._images.pop(name) for name in gone]
@@ -55,7 +58,7 @@ class KeptImages:
             await self._close(one)
 
     def take(self, vm: VmName, memory_bytes: int) -> VmMemory | None:
-        """What is kept of this VM, if its memory still has that size; it is the caller's then."""
+        """Remove and return the VM's image if its size still matches. The caller then owns it."""
         memory = self._images.get(vm)
         if memory is None or memory.memory_bytes != memory_bytes:
             return None
@@ -64,15 +67,15 @@ class KeptImages:
         return self._images.pop(vm)
 
     async def drop(self, vm: VmName) -> None:
-        """The VM begins anew: nobody asks for what it was."""
+        """Free the VM's image, for example because the VM is booting afresh."""
         self._budget.let_go(vm)
         if (memory := self._images.pop(vm, None)) is not None:
             self.tell()
             await self._close(memory)
 
     async def make_room(self, memory_bytes: int, used_bytes: int) -> None:
-        """Images go, the oldest first, until node and machine have so much memory beside VMs that
-        have `used_bytes`, or there are none.
+        """Evict images, oldest first, until node and machine can fit `memory_bytes` more or none is
+        left.
         """
         while (oldest := self._budget.oldest()) is not None and (
             self._budget.is_in_the_way(used_bytes + memory_bytes)
@@ -89,9 +92,9 @@ class KeptImages:
 
 
 def hash_image(memory: VmMemory) -> Hashes:
-    """Blocks: call it in a thread that keeps the memory."""
+    """Hash every page. Blocks, so call it in a thread, and keep the memory open meanwhile."""
     parts = []
     for start in range(0, memory.pages, HASHED_AT_ONCE_PAGES):
         parts.append(hashes_of(memory.array[start : start + HASHED_AT_ONCE_PAGES]))
-        time.sleep(0)  # whoever waits for the interpreter has it for a moment
+        time.sleep(0)  # yield the GIL
     return np.concatenate(parts)

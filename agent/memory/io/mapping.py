@@ -1,8 +1,8 @@
-"""The file that is a VM's memory: where it lies in a process, and where it has no pages.
+"""Mapping of a VM's memory file with a chosen alignment, and hole detection.
 
-The kernel maps a huge page by one entry only at an address that is a multiple of its size
-(Documentation/admin-guide/mm/transhuge.rst). One page further on it maps each page by itself, and
-so finds writes page by page, whatever its version and settings.
+The kernel maps a huge page with a single entry only at an address aligned to its size
+(Documentation/admin-guide/mm/transhuge.rst). Offsetting the mapping by one page forces one entry
+per page, and so per-page write tracking, on any kernel version and settings.
 """
 
 import ctypes
@@ -23,11 +23,11 @@ _libc.mmap.restype = ctypes.c_void_p
 
 
 def mapped(fd: int, length_bytes: int, *, by_page: bool) -> memoryview:
-    """The file's first bytes, shared with all who map it, until the last view of them goes.
+    """Map the start of the file shared. The mapping lasts until its last view is released.
 
-    `by_page`: each page has an entry of its own. OSError if the process has no room for it.
+    `by_page`: force one page table entry per page. Raises `OSError` if the mapping fails.
     """
-    # Python cannot choose an address. So it takes more than is needed, and owns what is laid there.
+    # Python's mmap cannot choose an address, so reserve a larger range and map the file over it.
     room = mmap.mmap(-1, length_bytes + HUGE_BYTES, mmap.MAP_PRIVATE)
     address = ctypes.addressof(ctypes.c_char.from_buffer(room))
     skipped = (PAGE_BYTES * by_page - address) % HUGE_BYTES
@@ -39,10 +39,10 @@ def mapped(fd: int, length_bytes: int, *, by_page: bool) -> memoryview:
 
 
 def is_hole(fd: int, offset: int, length_bytes: int) -> bool:
-    """Whether the file has no page in that part. Reading it would find zeros, and make pages."""
+    """Return whether the range has no allocated pages. Reading it would allocate zero pages."""
     try:
         return os.lseek(fd, offset, os.SEEK_DATA) >= offset + length_bytes
     except OSError as error:
-        if error.errno == errno.ENXIO:  # nor anywhere behind it
+        if error.errno == errno.ENXIO:  # no data from the offset to the end of the file
             return True
         raise

@@ -1,8 +1,8 @@
-"""Pages that are not there yet: the kernel stops whoever touches one until it is brought.
+"""Missing-page handling with userfaultfd: the guest blocks on a missing page until it is installed.
 
-The worker has its own mapping of the VM's memory watched, and keeps the userfaultfd open to its
-end: as long as it does, a missing page that nobody serves stops the guest and never reads as
-zeros. The agent serves, from another process, with a descriptor that the worker has handed it.
+The worker registers its own mapping and keeps the userfaultfd open until it exits. A missing page
+that is never served therefore blocks the guest instead of reading as zeros. The agent serves the
+faults through a descriptor that the worker passes to it.
 """
 
 import ctypes
@@ -37,13 +37,13 @@ Content = npt.NDArray[np.uint64]
 
 
 def hand_over(sock_fd: int, fd: int) -> None:
-    """In the worker: give the agent a descriptor of the watch, and keep one."""
+    """In the worker: pass a duplicate of the userfaultfd to the agent."""
     with socket.socket(fileno=sock_fd) as sock:
         socket.send_fds(sock, [b"f"], [fd])
 
 
 def handed_over(sock: socket.socket) -> int | None:
-    """In the agent: the descriptor that the worker has given, if it has."""
+    """In the agent: return the descriptor from the worker, or None if it has not sent one."""
     sock.setblocking(False)
     try:
         _, fds, _, _ = socket.recv_fds(sock, 1, 1)
@@ -53,16 +53,16 @@ def handed_over(sock: socket.socket) -> int | None:
 
 
 def punch(memory_fd: int, runs: Runs, within_s: float = PUNCHED_WITHIN_S) -> None:
-    """Take these pages out of the VM's memory, for every process that maps it, or raise OSError.
+    """Punch holes for these pages, in every process that maps the memory. Raises `OSError`.
 
-    Of a huge page that somebody holds, the kernel only clears the part and calls that a success. A
-    guest would read zeros there, so each hole is looked at, and made again for up to `within_s`.
+    If a huge page is pinned, the kernel only zeroes the range and still reports success. The guest
+    would read zeros there, so each hole is verified and retried for up to `timeout_s`.
     """
     for start, count in zip(runs.starts.tolist(), runs.counts.tolist(), strict=True):
         give_up_s = time.monotonic() + within_s
         while not _punched(memory_fd, start * PAGE_BYTES, count * PAGE_BYTES):
             if time.monotonic() >= give_up_s:
-                held = f"page {start} cannot be taken out of memory: its huge page is held"
+                held = f"cannot discard page {start}: its huge page is pinned"
                 raise OSError(errno.EBUSY, held)
             time.sleep(PUNCH_AGAIN_S)
 
@@ -70,12 +70,15 @@ def punch(memory_fd: int, runs: Runs, within_s: float = PUNCHED_WITHIN_S) -> Non
 def _punched(memory_fd: int, offset: int, length: int) -> bool:
     if _libc.fallocate(memory_fd, _KEEP_SIZE_AND_PUNCH_HOLE, offset, length) != 0:
         error = ctypes.get_errno()
-        raise OSError(error, f"pages cannot be taken out of memory: {os.strerror(error)}")
+        raise OSError(error, f"cannot discard pages: {os.strerror(error)}")
     return is_hole(memory_fd, offset, length)
 
 
 class Faults:
-    """The agent's side of one watch. One thread waits for what is wanted, any may bring pages."""
+    """The agent's side of a userfaultfd.
+
+    One thread waits for faults; any thread may install pages.
+    """
 
     def __init__(self, fd: int, address: int, pages: int) -> None:
         self._fd = fd
@@ -87,17 +90,17 @@ class Faults:
         self._poll.register(self._stop_fd, select.POLLIN)
 
     def wanted(self) -> list[int] | None:
-        """Wait until the guest stands before missing pages; their numbers, None after `stop`."""
+        """Wait for faults and return their page numbers. Return None after `stop`."""
         while True:
             ready = dict(self._poll.poll())
             if self._stop_fd in ready:
                 return None
             if ready.get(self._fd, 0) & ~select.POLLIN:
-                return None  # the worker's memory is gone
+                return None  # the worker's mapping is gone
             try:
                 data = os.read(self._fd, _MESSAGE.size * _MESSAGES_AT_ONCE)
             except BlockingIOError:
-                continue  # the page came before anybody asked for it
+                continue  # the page was installed before the fault was read
             touched = [
                 (address - self._address) // PAGE_BYTES
                 for event, _, address, _ in _MESSAGE.iter_unpack(data)
@@ -107,7 +110,7 @@ class Faults:
                 return touched
 
     def bring_all(self, runs: Runs, content: Content) -> None:
-        """The same for the pages of a set, which lie one after the other in `content`."""
+        """Like `install`, for a page set whose pages are consecutive in `content`."""
         orders = np.empty((len(runs), 5), np.uint64)
         before = np.cumsum(runs.counts) - runs.counts
         orders[:, 0] = self._address + runs.starts * PAGE_BYTES
@@ -118,15 +121,16 @@ class Faults:
         for at in range(len(runs)):
             try:
                 fcntl.ioctl(self._fd, _UFFDIO_COPY, words[at * each : (at + 1) * each])
-            except OSError:  # some are there already, or the kernel is busy
+            except OSError:  # some pages already exist, or EAGAIN
                 first, count, start = int(runs.starts[at]), int(runs.counts[at]), int(before[at])
                 self.bring(first, content[start : start + count])
 
     def bring(self, first: int, content: Content) -> int:
-        """Put pages from `first` on where they are missing, and let go on who waits for them.
+        """Install pages starting at `first`, wake the waiting guest and return how many were
+        missing.
 
-        The kernel does it page by page and whole: one that is there already, and that the guest may
-        have written since, is left as it is. Returns how many were missing.
+        The kernel installs each page atomically. A page that already exists is left alone, since
+        the guest may have written it.
         """
         brought = done = 0
         while done < len(content):
@@ -154,10 +158,10 @@ class Faults:
         return len(content), 0
 
     def stop(self) -> None:
-        """Whoever waits in `wanted` goes on, with None."""
+        """Make `wait_for_faults` return None."""
         os.eventfd_write(self._stop_fd, 1)
 
     def close(self) -> None:
-        """Once nobody waits or brings any more."""
+        """Close the descriptors. No thread may be waiting or installing pages."""
         os.close(self._fd)
         os.close(self._stop_fd)

@@ -1,4 +1,4 @@
-"""The kernel's write tracking (userfaultfd WP_ASYNC and PAGEMAP_SCAN), as system calls."""
+"""System call wrappers for kernel write tracking (userfaultfd WP_ASYNC and PAGEMAP_SCAN)."""
 
 import ctypes
 import errno
@@ -31,19 +31,21 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 
 def open_userfaultfd() -> int:
-    """A userfaultfd by the first way that this user is allowed to take."""
+    """Open a userfaultfd by the first permitted method: system call, user-mode-only, or device."""
     number = _USERFAULTFD.get(platform.machine())
     if number is None:
-        raise OSError(errno.ENOSYS, f"userfaultfd has no known number on {platform.machine()}")
+        raise OSError(
+            errno.ENOSYS, f"the userfaultfd system call number on {platform.machine()} is unknown"
+        )
     flags = os.O_CLOEXEC | os.O_NONBLOCK
     fd = int(_libc.syscall(number, flags))
     if fd < 0 and ctypes.get_errno() in (errno.EPERM, errno.EACCES):
-        # Asynchronous tracking also sees what the kernel writes, so user mode is enough.
+        # Asynchronous tracking also sees kernel writes, so a user-mode-only descriptor is enough.
         fd = int(_libc.syscall(number, flags | _USER_MODE_ONLY))
     if fd >= 0:
         return fd
     refused = ctypes.get_errno()
-    try:  # containers that forbid the system call may have been given the device
+    try:  # a container that blocks the system call may provide the device
         device = os.open("/dev/userfaultfd", os.O_RDWR | os.O_CLOEXEC)
     except OSError:
         raise OSError(refused, f"userfaultfd: {os.strerror(refused)}") from None
@@ -54,16 +56,17 @@ def open_userfaultfd() -> int:
 
 
 def track_writes(address: int, length_bytes: int) -> int:
-    """Have the kernel track writes to this mapping of this process, while the returned fd is open.
+    """Track writes to a mapping of this process for as long as the returned descriptor is open.
 
-    The first scan finds every page, since none was ever protected.
+    The first scan reports every page, since none has been protected yet.
     """
     return _registered(address, length_bytes, _WRITE_TRACKING, _MODE_WRITE_PROTECT)
 
 
 def watch_missing(address: int, length_bytes: int) -> int:
-    """Have the kernel track writes to this mapping of this process, and stop it at pages that are
-    not there. The fd must stay open to the end of the process.
+    """Like `track_writes`, and also block this process on missing pages.
+
+    The descriptor must stay open until the process exits.
     """
     features = _WRITE_TRACKING | _MISSING_SHMEM
     return _registered(address, length_bytes, features, _MODE_MISSING | _MODE_WRITE_PROTECT)
@@ -82,7 +85,10 @@ def _registered(address: int, length_bytes: int, features: int, mode: int) -> in
 
 
 class PagemapScan:
-    """Finds the pages that another process wrote in one mapping. Threads may look at once."""
+    """Finds the pages that another process wrote in one mapping.
+
+    Several threads may scan at once.
+    """
 
     def __init__(self, pid: int, address: int, pages: int) -> None:
         self._fd = os.open(f"/proc/{pid}/pagemap", os.O_RDONLY | os.O_CLOEXEC)
@@ -90,15 +96,17 @@ class PagemapScan:
         self._pages = pages
 
     def written(self, *, protect: bool, spans: Sequence[tuple[int, int]] | None = None) -> Runs:
-        """Pages written since they were last protected; if `protect`, they are protected when this
-        returns. `spans`: where to look, ascending stretches of pages; else everywhere.
+        """Return the pages written since they were last protected, and protect them if `protect` is
+        set.
+
+        `spans`: ascending page ranges to scan. Default: the whole mapping.
         """
         flags = _CHECK_ASYNC | (_WP_MATCHING if protect else 0)
         found: list[npt.NDArray[np.uint64]] = []
         for first, behind in [(0, self._pages)] if spans is None else spans:
             start, end = self._address + first * PAGE_BYTES, self._address + behind * PAGE_BYTES
             room = np.empty((min(_REGIONS, (behind - first + 1) // 2), 3), np.uint64)
-            while start < end:  # one call may end early even with room left for more regions
+            while start < end:  # a call may stop early even if the buffer is not full
                 count, start = self._scan_once(start, end, flags, room)
                 if count:
                     found.append(room[:count, :2].copy())
@@ -107,8 +115,8 @@ class PagemapScan:
         edges = np.concatenate(found).astype(np.int64)
         starts = (edges[:, 0] - self._address) // PAGE_BYTES
         runs = Runs(starts, (edges[:, 1] - edges[:, 0]) // PAGE_BYTES)
-        # After some hundred regions the kernel may name a place to go on from that lies before the
-        # last of them: then what was written meanwhile comes behind its place, or twice.
+        # After a few hundred regions the kernel may return a resume address that lies before the
+        # last region. Pages written meanwhile then appear out of order or twice.
         is_in_order = not bool((runs.starts[1:] < runs.ends[:-1]).any())
         return runs if is_in_order else union(runs, no_runs())
 

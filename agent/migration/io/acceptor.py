@@ -1,8 +1,8 @@
-"""Who is let in at the target: the connections of an attempt's source, turn after turn.
+"""Admission of the source's connections on the target.
 
-A source whose connection breaks connects again, and the newest turn is the one that counts. What is
-left of the turn before has ended before a stream of the next one writes a page, and what it had
-brought is told to the source, which sends the rest.
+Each reconnect starts a new generation, and only the newest is accepted. The old generation's
+streams are stopped before the new ones write a page. The handshake tells the source what has
+already arrived, so that it sends only the rest.
 """
 
 import asyncio
@@ -25,10 +25,10 @@ STREAMS_MAX = 16
 
 @dataclass(slots=True)
 class Arrivals:
-    """What one turn of a source has connected. `landed`: pages and streams that are in, by round.
+    """The streams of one connection generation.
 
-    It `stands` once all its streams are there, and only then do pages come. Nobody hears it any
-    more when it `is_over`.
+    `round_pages`: the page count of each stream that has finished a round, by round. Pages flow
+    only once all streams are connected (`is_established`). Events are ignored once `is_closed`.
     """
 
     turn: int = 0
@@ -50,15 +50,18 @@ class Arrivals:
             self.talk.close()
 
     def forget(self) -> None:
-        """Of one that does not stand: none of its streams has begun, so nothing is waited for."""
-        assert not self.stands, "streams that may write end first"
+        """Drop the streams of a generation that was never established.
+
+        No thread has started yet.
+        """
+        assert not self.stands, "running streams must be stopped first"
         for receiver in self.receivers.values():
             receiver.close()
         self.talk, self.streams = None, 0
         self.receivers.clear()
 
     async def end(self) -> None:
-        """Once this returns nothing of it writes to the memory any more."""
+        """Stop all streams. Nothing writes to memory after this returns."""
         self.leave()
         for receiver in self.receivers.values():
             await asyncio.to_thread(receiver.close)
@@ -66,8 +69,8 @@ class Arrivals:
 
 @dataclass(frozen=True, slots=True)
 class Brought:
-    """What was in memory when `turn` had ended: of each stream its whole rounds, and how many
-    batches of the next.
+    """What had arrived when `generation` ended: per stream, whole rounds and batches of the
+    next.
     """
 
     turn: int
@@ -76,8 +79,9 @@ class Brought:
 
 @dataclass(slots=True)
 class Incoming:
-    """One attempt, seen from the target. `clearing`: what is left of a turn that broke is being
-    ended, or has ended, and the source may come again.
+    """The target's I/O state for one attempt.
+
+    `teardown`: the task that stops a broken generation. While it is set, the source may reconnect.
     """
 
     order: Reserve
@@ -90,7 +94,7 @@ class Incoming:
     pulling: Pulling | None = None
 
     async def clear(self, broken: Arrivals) -> None:
-        """End what is left of a turn, and keep in mind what it has brought."""
+        """Stop a broken generation and record what it delivered."""
         await broken.end()
         if broken.stands:
             streams = {number: stream.landed for number, stream in broken.receivers.items()}
@@ -98,8 +102,9 @@ class Incoming:
         broken.receivers.clear()
 
     def turns(self, said: Greeting) -> None:
-        """From now on only connections of this turn count. What was before it has been cleared, or
-        never stood.
+        """Switch to the greeting's generation.
+
+        The previous one is torn down or was never established.
         """
         if not self.now.is_over:
             self.now.leave()
@@ -123,20 +128,20 @@ def tells_kept(said: Greeting, vm: Vm) -> bool:
 
 
 def why_unproven(sock: socket.socket, incoming: Incoming) -> str | None:
-    """Why this connection is not one on which the attempt's source would come; None if it is."""
+    """Return why the connection's encryption does not match the attempt's source, or None."""
     shown = sock.session.peer if isinstance(sock, EncryptedSocket) else b""
     if shown == incoming.order.certificate:
         return None
     if not shown:
-        return "it is not encrypted, and the attempt is to be"
-    return "it shows another certificate than the attempt's source has"
+        return "the connection is not encrypted, but the attempt requires encryption"
+    return "the certificate is not that of the attempt's source"
 
 
 def why_unknown(said: Greeting | PullGreeting, incoming: Incoming) -> str | None:
-    """Why this is not the source that was announced; None if it is."""
+    """Return why the greeting is not from the expected source, or None."""
     order = incoming.order
     if not hmac.compare_digest(said.token.encode(), order.token.encode()):
-        return "it does not know the attempt's token"
+        return "wrong token for this attempt"
     told = (said.cluster, said.vm, said.epoch, said.source_incarnation, said.target_incarnation)
     known = (
         order.cluster,
@@ -146,37 +151,39 @@ def why_unknown(said: Greeting | PullGreeting, incoming: Incoming) -> str | None
         order.target_incarnation,
     )
     if told != known:
-        return "it names another cluster, VM, epoch or incarnation than the attempt's"
+        return "the cluster, VM, epoch or incarnation does not match the attempt"
     if incoming.fresh is None or incoming.vm.is_ending:
         return "the memory is not reserved"
     return None
 
 
 def why_not(said: Greeting | PullGreeting, incoming: Incoming) -> str | None:
-    """Why this connection of the source is not the one that is due; None if it is."""
+    """Return why this connection cannot be accepted now, or None."""
     if (unknown := why_unknown(said, incoming)) is not None:
         return unknown
     now = incoming.now
     if isinstance(said, PullGreeting):
-        return None if now.stands else "its streams are not there yet"
+        return None if now.stands else "the page streams are not connected yet"
     if not 1 <= said.streams <= STREAMS_MAX or not 0 <= said.stream <= said.streams:
-        return f"stream {said.stream} of {said.streams} is none of 1 to {STREAMS_MAX}"
+        return (
+            f"invalid stream {said.stream} of {said.streams}: expected 1 to {STREAMS_MAX} streams"
+        )
     if said.turn != now.turn or now.is_over:
-        return f"turn {said.turn} of its source is over"
+        return f"connection generation {said.turn} is stale"
     if now.streams not in (0, said.streams):
-        return "its streams are not as many as those before it said"
+        return "the stream count differs from that of earlier connections"
     if said.turn and (reason := _why_not_the_rest(said, incoming)) is not None:
         return reason
     taken = now.talk is not None if said.stream == 0 else said.stream in now.receivers
-    return f"stream {said.stream} is there already" if taken else None
+    return f"stream {said.stream} is already connected" if taken else None
 
 
 def _why_not_the_rest(said: Greeting, incoming: Incoming) -> str | None:
-    """Why what it would send is not what is missing."""
+    """Return why a reconnecting source cannot resume the interrupted round, or None."""
     brought = incoming.brought
     if brought is None or len(brought.streams) != said.streams:
-        return "it goes on with other streams than it began with"
+        return "the stream count changed on reconnecting"
     rounds = [rounds for rounds, _ in brought.streams.values()]
     if said.round != incoming.now.round or not max(rounds) - 1 <= said.round <= min(rounds):
-        return f"it goes on with round {said.round}, which is not the one that broke off"
+        return f"round {said.round} is not the interrupted round"
     return None

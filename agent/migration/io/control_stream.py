@@ -1,4 +1,4 @@
-"""The conversation of one attempt with its other end: messages in order, both ways."""
+"""The control stream of an attempt: ordered messages in both directions."""
 
 import asyncio
 from collections.abc import Callable
@@ -13,12 +13,14 @@ from protocol.messages import MigrationMessage
 from protocol.names import AttemptId
 
 CLOSE_WITHIN_S = 2.0
-"""So long the other end may take to read the last words; who reads nothing is hung up on."""
+"""How long the peer has to read the last messages before the connection is closed anyway."""
 
 
 class Talk:
-    """Stream 0. What it hears it feeds; when it ends by itself it says once why: CopyBroke, or
-    PeerLost where what it heard is not from a peer that one could go on with.
+    """Stream 0 of an attempt. Received messages are passed to `feed`.
+
+    If the stream fails, it emits one event: `ConnectionBroken`, or `PeerLost` after a protocol
+    violation, from which reconnecting cannot recover.
     """
 
     def __init__(
@@ -39,12 +41,12 @@ class Talk:
         self._outbox.say(message)
 
     def close(self) -> None:
-        """Say what still waits, then hang up."""
+        """Flush the queued messages, then close the connection."""
         self._outbox.end()
         self._closing.set()
 
     async def run(self) -> None:
-        """Until `close`, or until the other end is gone."""
+        """Run until `close` is called or the peer disconnects."""
         hearing = asyncio.create_task(self._hear())
         saying = asyncio.create_task(self._say())
         closing = asyncio.create_task(self._closing.wait())
@@ -69,7 +71,7 @@ class Talk:
         try:
             async for message in self._link:
                 if not isinstance(message, get_args(MigrationMessage)):
-                    said = f"it said {type(message).__name__}, which is not for a migration"
+                    said = f"it sent {type(message).__name__}, which is not a migration message"
                     return PeerLost(self._attempt, said)
                 self._feed(PeerSaid(self._attempt, message))
         except ProtocolError as error:

@@ -1,5 +1,6 @@
-"""The connections of an attempt from its source, over the networks in their order: at S4, and again
-when they break before the pause.
+"""Connection setup on the source: initially (S4), and again after a break during pre-copy.
+
+Networks are tried in order of preference.
 """
 
 import asyncio
@@ -24,9 +25,7 @@ AGAIN_S = 0.1
 
 @dataclass(frozen=True, slots=True)
 class Turn:
-    """How often the source has connected before; from the second on it sends the rest of
-    `round`.
-    """
+    """A connection generation: 0 for the first connection. Later ones resume `round`."""
 
     number: int = 0
     round: int = 0
@@ -37,7 +36,7 @@ FIRST = Turn()
 
 @dataclass(frozen=True, slots=True)
 class Landed:
-    """What one stream had brought in `turn`: whole rounds, and batches of the next."""
+    """What one stream delivered in `generation`: whole rounds, and batches of the next."""
 
     turn: int
     rounds: int
@@ -46,20 +45,20 @@ class Landed:
 
 @dataclass(frozen=True, slots=True)
 class Streams:
-    """All that an attempt needs: the conversation and stream 1 are on `network`.
+    """The connected sockets of an attempt. The control stream and stream 1 are on `network`.
 
-    `left_out`: networks that were to carry streams, each with why it does not.
+    `skipped_networks`: networks that should have carried streams, each with the reason.
     """
 
     network: NetworkName
     socks: tuple[socket.socket, ...]
     left_out: tuple[str, ...]
     kept: bool = False
-    """The target tells on stream 1 which pages it has kept."""
+    """The target will send the hashes of its cached pages on stream 1."""
 
     turn: int = 0
     landed: tuple[Landed, ...] = ()
-    """Of the streams of pages, what the target had of the turn before."""
+    """For each page stream, what the target received in the previous generation."""
 
 
 async def open_again(
@@ -69,8 +68,9 @@ async def open_again(
     turn: int,
     trust: ssl.SSLContext | None = None,
 ) -> Streams:
-    """Over and over until they stand, from turn `turn` on. `TurnedAway` if the target lets the
-    source in no more.
+    """Retry until all streams are connected, starting at `generation`.
+
+    Raises `ConnectionRejected` if the target no longer accepts this source.
     """
     networks = sorted(order.networks, key=lambda network: network == again.broken)
     order = replace(order, networks=tuple(networks))
@@ -90,11 +90,11 @@ async def open_streams(
     turn: Turn = FIRST,
     trust: ssl.SSLContext | None = None,
 ) -> Streams:
-    """On the first network that answers, and if the order says so, the ones behind it, too. Each
-    network has a turn of its own, but for the first turn, which is that of all of them. With
-    `trust` they are encrypted.
+    """Connect on the first network that responds and, with striping, on the later ones too.
 
-    PeerUnreachable names every network and what became of it.
+    When reconnecting, each network gets its own generation number; the first connection uses 0 on
+    all of them. `tls` enables encryption. Raises `PeerUnreachable` with the failure on each
+    network.
     """
     there = dict(order.target.endpoint.addresses)
     on_both = [network for network in order.networks if network in there and network in here]
@@ -118,12 +118,12 @@ async def open_streams(
             failures.append(_said(network, error))
         except (ClusterError, TimeoutError) as error:
             failures.append(_said(network, error))
-    tried = "; ".join(failures) or "there is no network to try"
-    raise PeerUnreachable(f"no connection to {order.target.node} ({tried}).")
+    tried = "; ".join(failures) or "no network to try"
+    raise PeerUnreachable(f"cannot connect to {order.target.node} ({tried}).")
 
 
 class _Opening:
-    """The connections that stand so far, by stream; they are closed when `opened` is."""
+    """The streams connected so far. They are closed together with `opened`."""
 
     def __init__(
         self,
@@ -154,7 +154,7 @@ class _Opening:
             self._socks[stream] = await self._connect(network, stream)
 
     async def open_rest(self, networks: list[NetworkName]) -> list[str]:
-        """The streams behind the first, dealt out to the networks that answer."""
+        """Spread the streams after the first over the reachable networks; return the failures."""
         rest = range(2, self._order.travel.streams + 1)
         tried = list(zip(networks[1:], rest, strict=False))
         ended = await asyncio.gather(
@@ -194,11 +194,11 @@ class _Opening:
 
 
 def _said(network: NetworkName, error: BaseException) -> str:
-    return f"{network}: {str(error) or 'no answer in time'}"
+    return f"{network}: {str(error) or 'timed out'}"
 
 
 def _greeting(order: Connect, stream: int, turn: Turn) -> Greeting:
-    # Pages that came since are not those that were kept: only the first turn asks for them.
+    # Only the first generation asks for cached pages: received pages overwrite the cached image.
     asks_kept = order.travel.kept and turn == FIRST
     return Greeting(
         order.cluster,

@@ -1,4 +1,4 @@
-"""Which pages a pass sends, and when each of them stops counting as dirty."""
+"""Selection of each round's pages, and the timing of dirty-bit clearing."""
 
 import numpy as np
 
@@ -9,31 +9,37 @@ from protocol.migration_options import Marking
 
 
 class DirtyPages:
-    """What of a VM is still to be sent, from one pass to the next; one pass at a time.
+    """The pages of a VM that remain to be sent, tracked from round to round.
 
-    A page is always read after its mark was looked at, so what is written after that look is found
-    by a later one. `begin` a pass, send what it returns, ask `ready` before each batch, `end` it.
-    The last pass, with the guest paused, leaves nothing behind.
+    A page is always read after its dirty bit was scanned, so a later scan finds any later write.
+    For each round, one at a time: call `begin`, send what it returns through `batch_filter`, and
+    call `end`. The last round, with the guest paused, leaves nothing dirty.
 
-    A pass whose connection breaks is begun again under its number, and ended again if it was.
+    After a reconnect, `begin` and `end` may be called again with the same round number.
     """
 
     def __init__(self, tracker: DirtyTracker, marking: Marking, pages: int) -> None:
         self.left = no_runs()
-        """Pages that the last pass has not sent as they are now."""
+        """Pages whose current contents the last round did not send."""
         self.number = -1
-        """The pass that was begun last."""
+        """The number of the most recently started round."""
         self.rest = no_runs()
-        """What of that pass is to be sent: all of it, until its connection breaks."""
+        """The pages of that round to send: all of them, or the remainder after a reconnect."""
         self._tracker = tracker
         self._marking = marking
         self._pages = pages
         self._found: PageMap | None = None
-        """Pages whose mark was taken away beside those that were read; shared by all streams."""
+        """Pages whose dirty bit was cleared along with a neighbouring batch.
+
+        Shared by all streams.
+        """
 
     def begin(self, number: int, *, is_last: bool) -> Runs:
-        """The pages of pass `number`: all in the first, the rest of one that was begun already. Of
-        that no mark is looked at: each of its pages is read after its mark was.
+        """Return the pages of round `number`: all pages for round 0, the remainder for a resumed
+        round.
+
+        A resumed round needs no new scan, since its pages are still read after their bits were
+        scanned.
         """
         if number == self.number:
             return self.rest
@@ -48,48 +54,52 @@ class DirtyPages:
             if not at_sending:
                 self._tracker.begin()
             return all_pages(self._pages)
-        # Who stands still is not watched any more, which spares the last look most of its time.
+        # A paused guest needs no write protection, and skipping it saves most of the last scan's
+        # time.
         found = self._tracker.look() if at_sending or is_last else self._tracker.collect()
         return union(self.left, found)
 
     def ready(self, *, is_last: bool) -> Ready | None:
-        """What a sender asks before each batch of the pass; None where it need not ask."""
+        """Return the filter that the sender applies before each batch, or None if it needs none."""
         if is_last or self._marking is Marking.ROUND:
             return None
         return self._take if self._marking is Marking.SENT else self._unwritten
 
     def written(self) -> Written | None:
-        """What a sender asks about pages that changed on their way; None where it cannot be told.
+        """Return a function that finds pages written while in flight, or None if that is
+        impossible.
 
-        It can where a mark is there before what was written can be read, and stays there until the
-        pass ends: `peek` left those out that were marked before, so what has a mark now is new.
+        It is possible if a dirty bit is set before the write becomes visible and stays set until
+        the round ends. `peek` has skipped the pages that were dirty earlier, so any bit set now is
+        new.
         """
         if self._marking is not Marking.PEEK or not self._tracker.marks_first:
             return None
         return self._tracker.peek
 
     def end(self, *, is_last: bool) -> Runs:
-        """The pages of the next pass, as far as they are known."""
+        """Finish the round and return the pages known so far to need the next one."""
         if is_last:
             return self.left
         if self._marking is Marking.SENT:
-            assert self._found is not None, "a pass ends after it began"
+            assert self._found is not None, "end() called before begin()"
             self.left = union(runs_from_map(self._found), self._tracker.look())
         else:
             self.left = union(self.left, self._tracker.collect())
         return self.left
 
     def _unwritten(self, batch: Runs) -> Runs:
-        """Pages that are written again keep their mark, and are left for the next pass."""
+        """Drop pages that were dirtied again. They stay dirty and go in the next round."""
         return minus(batch, self._tracker.peek(batch))
 
     def _take(self, batch: Runs) -> Runs:
-        """These are read next, so their marks go; a mark beside them that went, too, is noted.
+        """Clear the dirty bits of a batch that is about to be read, and record neighbours cleared
+        too.
 
-        Noted before and forgotten for the batch afterwards: whichever stream was faster, a page
-        stays noted unless it is read after its mark went.
+        All cleared pages are recorded first and the batch's own are removed afterwards. However the
+        streams interleave, a page stays recorded unless it is read after its bit was cleared.
         """
-        assert self._found is not None, "a pass is under way"
+        assert self._found is not None, "no round is in progress"
         taken = self._tracker.take(batch)
         if len(taken):
             self._found[taken.numbers()] = True

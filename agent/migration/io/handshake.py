@@ -1,7 +1,7 @@
-"""First words on a connection of a migration: single frames, read to the byte from a raw socket.
+"""The handshake on a migration connection: single frames on a raw socket.
 
-Behind them a connection becomes a conversation (stream 0) or a stream of pages, and not one byte of
-what follows may have been read with them.
+The connection then becomes the control stream (stream 0) or a page stream, so the handshake must
+not read a byte beyond its frame.
 """
 
 import asyncio
@@ -25,7 +25,7 @@ Knocked = tuple[socket.socket, Greeted]
 
 
 class TurnedAway(PeerUnreachable):
-    """The node is there and does not want this connection."""
+    """The peer is reachable but refused the connection."""
 
 
 async def say(sock: socket.socket, message: Message) -> None:
@@ -33,19 +33,24 @@ async def say(sock: socket.socket, message: Message) -> None:
 
 
 async def hear(sock: socket.socket, begun: bytes = b"") -> Message:
-    """One frame, of which `begun` was read already, and nothing behind it. `ProtocolError` for all
-    that is not one.
+    """Read exactly one frame, whose length prefix may be given as `prefix`.
+
+    Raises `ProtocolError` for an invalid frame.
     """
     (size,) = LENGTH.unpack(begun or await exactly(sock, LENGTH.size))
     if size > GREETING_BYTES_MAX:
-        raise FrameTooBig(f"a greeting of {size} bytes; {GREETING_BYTES_MAX} are the most")
+        raise FrameTooBig(
+            f"handshake frame of {size} bytes exceeds the limit of {GREETING_BYTES_MAX}"
+        )
     return decode(await exactly(sock, size))
 
 
 async def hear_one(sock: socket.socket, wanted: type[Wanted], begun: bytes = b"") -> Wanted:
     message = await hear(sock, begun)
     if not isinstance(message, wanted):
-        raise BadFrame(f"{wanted.__name__} is due first, not {type(message).__name__}")
+        raise BadFrame(
+            f"expected {wanted.__name__} as the first message, got {type(message).__name__}"
+        )
     return message
 
 
@@ -57,10 +62,12 @@ async def knock(
     tune: Callable[[socket.socket], None] = lambda _: None,
     trust: ssl.SSLContext | None = None,
 ) -> Knocked:
-    """Connect from the address `here` to that of `node`, say `words`, and be let in. `tune` has the
-    socket before it connects. With `trust` nothing is said but to who has its certificate.
+    """Connect from the address `local` to `node`, send `greeting` and return the socket and the
+    reply.
 
-    Raises `PeerUnreachable`, also where the node refuses; nothing is left open then.
+    `tune` is applied to the socket before it connects. With `tls`, nothing is sent until the peer
+    has presented the expected certificate. Raises `PeerUnreachable` if the node is unreachable or
+    refuses; the socket is closed in that case.
     """
     with contextlib.ExitStack() as opened:
         sock = opened.enter_context(socket.socket(socket.AF_INET, socket.SOCK_STREAM))
@@ -80,13 +87,13 @@ async def knock(
 
 
 async def conversation(sock: socket.socket, peer: str) -> Link:
-    """From here on the connection carries messages."""
+    """Wrap the socket in a message link."""
     reader, writer = await streams_of(sock)
     return Link(reader, writer, peer)
 
 
 def watch(sock: socket.socket) -> None:
-    """Of a connection on which little is said: let the kernel notice that its other end is gone."""
+    """Enable TCP keepalive, so that a dead peer is detected on a mostly idle connection."""
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     for option, value in (
         (socket.TCP_KEEPIDLE, 2),

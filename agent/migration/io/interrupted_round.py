@@ -1,4 +1,4 @@
-"""A round whose connection broke: how much of it the source need not send again."""
+"""Bookkeeping for a round whose connection broke: what arrived, and what must be sent again."""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
@@ -8,6 +8,7 @@ from agent.migration.io.dialer import Landed
 from agent.migration.stream.io.sender import PageSender, RoundSent
 from protocol.errors import ProtocolError
 from protocol.messages import RoundRecord
+from protocol.units import plural
 
 ALL_BATCHES = 2**62
 _COUNTS = (
@@ -25,15 +26,17 @@ _COUNTS = (
 
 @dataclass(frozen=True, slots=True)
 class BrokenOff:
-    """The closed sender of turn `turn`, and how long it had sent its last round."""
+    """The closed sender of `generation`, and how long it had been sending its last round."""
 
     turn: int
     sender: PageSender
     seconds: float
 
     def judged(self, landed: Sequence[Landed]) -> tuple[RoundSent, Runs]:
-        """What it had sent, and what of that round is to be sent again or at all, if the target has
-        `landed` of each stream. Of what it tells of another turn nothing counts.
+        """Return the statistics of the partial round and the pages that still have to be sent.
+
+        `positions` is what the target received on each stream. Positions from another generation
+        count as nothing received.
         """
         return self.sender.broken_off([self._batches(stream) for stream in landed], self.seconds)
 
@@ -46,13 +49,13 @@ class BrokenOff:
         if landed.rounds == number + 1:
             return ALL_BATCHES
         raise ProtocolError(
-            f"the target says that it has {landed.rounds} rounds on a stream that broke off in "
-            f"round {number}"
+            f"the target reports {plural(landed.rounds, 'complete round')} on a stream that was "
+            f"interrupted in round {number}"
         )
 
 
 def with_parts(record: RoundRecord, parts: Iterable[RoundSent]) -> RoundRecord:
-    """The record of a round, with what was sent of it over connections that broke."""
+    """Add the counters of a round's interrupted parts to its record."""
     for part in parts:
         sums = {name: getattr(record, name) + getattr(part, name) for name in _COUNTS}
         record = replace(record, **sums)

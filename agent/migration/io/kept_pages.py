@@ -12,19 +12,19 @@ from agent.migration.stream.io.tls_asyncio import receive_into, send_all
 from protocol.errors import PeerUnreachable
 
 KEPT_PAGES = "kept-pages"
-"""The capability: a source that wants to know, and on stream 1 a target that tells."""
+"""Capability name. The source requests it, and a target with an image confirms it on stream 1."""
 
 TABLE_WITHIN_S = 30.0
 
 
 async def tell(sock: socket.socket, table: Hashes) -> None:
-    """The target's part: before the first batch, and once."""
+    """Target: send the hash table once, before the first batch."""
     async with asyncio.timeout(TABLE_WITHIN_S):
         await send_all(sock, table.data.cast("B"))
 
 
 async def hear(sock: socket.socket, vm_pages: int) -> Hashes:
-    """The source's part: as many hashes as its VM has pages, and not a byte more."""
+    """Source: read exactly one hash for each page of the VM."""
     data = bytearray(table_bytes(vm_pages))
     view, got = memoryview(data), 0
     try:
@@ -32,9 +32,13 @@ async def hear(sock: socket.socket, vm_pages: int) -> Hashes:
             while got < len(data):
                 count = await receive_into(sock, view[got:])
                 if not count:
-                    raise PeerUnreachable("the target went away while it told what it has kept")
+                    raise PeerUnreachable(
+                        "the target disconnected while sending its cached page hashes"
+                    )
                 got += count
     except (OSError, TimeoutError) as error:
-        reason = str(error) or f"it took more than {TABLE_WITHIN_S:g} s"
-        raise PeerUnreachable(f"the target did not tell what it has kept: {reason}") from error
+        reason = str(error) or f"timed out after {TABLE_WITHIN_S:g} s"
+        raise PeerUnreachable(
+            f"could not read the target's cached page hashes: {reason}"
+        ) from error
     return table_from(data)

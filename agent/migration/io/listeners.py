@@ -1,4 +1,4 @@
-"""Sockets that listen on one port of several addresses."""
+"""Listening sockets that share one port number across several addresses."""
 
 import errno
 import socket
@@ -7,12 +7,13 @@ from collections.abc import Sequence
 from protocol.errors import Refused
 
 TRIES = 16
-"""So often a port of the kernel's choice may turn out to be taken on another address."""
+"""A port that the kernel picked on one address may be in use on another."""
 
 
 def listeners(addresses: Sequence[str], port: int, backlog: int) -> list[socket.socket]:
-    """One on each address, all on the same port: `port`, or where that is 0 one that is free on all
-    of them. Raises Refused, and leaves none open then.
+    """Listen on `port` on every address; with port 0, on one that is free on all of them.
+
+    Raises `Refused` and leaves no socket open on failure.
     """
     for left in reversed(range(TRIES)):
         socks: list[socket.socket] = []
@@ -33,6 +34,7 @@ def listeners(addresses: Sequence[str], port: int, backlog: int) -> list[socket.
             if port or error.errno != errno.EADDRINUSE or not left:
                 raise Refused(
                     f"cannot listen for migrations on {address} TCP port {chosen}: "
-                    f"{error.strerror}; end what uses it or choose another --migration-port"
+                    f"{error.strerror}; stop the program that uses it or choose another "
+                    "--migration-port"
                 ) from error
-    raise AssertionError("the last try returns or raises")
+    raise AssertionError("unreachable: the last attempt returns or raises")

@@ -1,4 +1,4 @@
-"""What leaves through the NICs that pages travel over, of whatever it is: the kernel counts it."""
+"""The kernel's transmit counters, for all traffic on the NICs that a migration uses."""
 
 import fcntl
 import socket
@@ -10,18 +10,20 @@ COUNTERS = Path("/proc/self/net/dev")
 _GET_ADDRESS = 0x8915
 _REQUEST = struct.Struct("=16s24x")
 _SENT_BYTES = 8
-"""The field of a line of COUNTERS, behind the name."""
+"""Index of the transmitted bytes in a line of /proc/net/dev, after the interface name."""
 
 
 class Meter:
-    """Counts from now on, for the NICs that have these addresses of this node."""
+    """Counts the bytes sent since its creation on the NICs that have these local addresses."""
 
     def __init__(self, addresses: Collection[str]) -> None:
         self._nics = _names_of(addresses)
         self._before = _sent_bytes(self._nics)
 
     def sent_bytes(self) -> int | None:
-        """None where nobody can tell: over loopback all nodes of a lab speak."""
+        """Return the bytes sent, or None if unknown, as on loopback, which all nodes of a lab
+        share.
+        """
         return _sent_bytes(self._nics) - self._before if self._nics else None
 
 
@@ -34,7 +36,7 @@ def _names_of(addresses: Collection[str]) -> frozenset[str]:
 
 
 def _address(sock: socket.socket, name: str) -> str:
-    """Empty for a NIC that has none."""
+    """Return the NIC's IPv4 address, or an empty string."""
     try:
         answer = fcntl.ioctl(sock, _GET_ADDRESS, _REQUEST.pack(name.encode()))
     except OSError:

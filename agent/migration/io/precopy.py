@@ -1,4 +1,4 @@
-"""One pass of pre-copy at the source: what it sends, and what is written down of it."""
+"""Execution of one pre-copy round on the source."""
 
 import threading
 from dataclasses import dataclass
@@ -10,7 +10,7 @@ from protocol.messages import RoundRecord
 
 @dataclass(frozen=True, slots=True)
 class Pass:
-    """What is asked of a pass. In the last one the guest is paused."""
+    """The parameters of a round. The guest is paused during the last one."""
 
     number: int
     is_last: bool = False
@@ -20,7 +20,7 @@ class Pass:
 def send_pass(
     asked: Pass, dirty: DirtyPages, sender: PageSender, stop: threading.Event
 ) -> RoundRecord:
-    """Blocks: call it in a thread."""
+    """Send one round and return its record. Blocks, so call it in a thread."""
     runs = dirty.begin(asked.number, is_last=asked.is_last)
     sent = sender.send_round(
         asked.number,

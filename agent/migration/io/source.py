@@ -1,4 +1,4 @@
-"""The source's hands: connect, send rounds of pages, take the digest, talk with the target."""
+"""The source's I/O driver: connects to the target, sends rounds and computes the digest."""
 
 import asyncio
 import contextlib
@@ -41,7 +41,7 @@ from protocol.migration_options import MigrationOptions
 from protocol.names import AttemptId, NetworkName, Verify, VmName, VmSpec
 
 PROGRESS_EVERY_S = 0.2
-GONE = "the VM is gone from the source."
+GONE = "the VM no longer exists on the source."
 
 
 PassJob = asyncio.Future[RoundRecord]
@@ -49,17 +49,18 @@ PassJob = asyncio.Future[RoundRecord]
 
 @dataclass(slots=True)
 class Outgoing:
-    """One attempt, seen from the source. `dirty`: pages written since they were last sent.
+    """The source's I/O state for one attempt.
 
-    `turn`: which of its connections counts. `broken`: the one whose round has to go on, until there
-    is a next; `parts`: what such ones had sent.
+    `dirty`: pages written since they were last sent. `generation`: the current connection
+    generation. `interrupted`: the round to resume, kept until the next connection. `parts`: the
+    statistics of interrupted parts of the round.
     """
 
     vm: VmName
     travel: MigrationOptions
     stop: threading.Event = field(default_factory=threading.Event)
     thread: WorkThread = field(default_factory=lambda: WorkThread("passes"))
-    """Where its passes are sent and its guest's writes are looked for, one after the other."""
+    """Runs the rounds and the dirty scans, one at a time."""
 
     job: asyncio.Task[None] | None = None
     pass_job: PassJob | None = None
@@ -69,14 +70,14 @@ class Outgoing:
     dirty: DirtyPages | None = None
     order: Connect | None = None
     trust: ssl.SSLContext | None = None
-    """Whom its connections may be with, where they are encrypted."""
+    """The TLS context, if the migration is encrypted."""
 
     serving: Serving | None = None
     named: Runs = field(default_factory=no_runs)
-    """What the target was told that it will lack, before the pause."""
+    """The pages that the target was told to discard before the pause."""
 
     leaves_by: frozenset[str] = frozenset()
-    """The addresses of this node from which its pages travel."""
+    """The local addresses of the page streams."""
 
     turn: int = 0
     pass_s: float = 0.0
@@ -84,13 +85,13 @@ class Outgoing:
     parts: list[PartSent] = field(default_factory=list)
 
     def least(self, rate_bytes_per_s: int) -> int:
-        """The lower of what is asked for a pass and for all; 0 is no limit."""
+        """Return the lower of the round's and the migration's rate limit; 0 means no limit."""
         rates = (rate_bytes_per_s, self.travel.rate_bytes_per_s)
         return min((rate for rate in rates if rate), default=0)
 
 
 class Source:
-    """Carries out the source's part of attempts."""
+    """Executes the source's actions for all attempts."""
 
     def __init__(
         self,
@@ -116,10 +117,10 @@ class Source:
         if talk is not None:
             talk.say(message)
 
-    # ---- S4
+    # ---- Connecting (S4)
 
     def connect(self, order: Connect) -> None:
-        """Ends in Connected or PeerLost."""
+        """Open the streams. Completes with `Connected` or `PeerLost`."""
         going = self._attempts[order.attempt] = Outgoing(order.vm, order.travel, order=order)
         going.job = self._spawn(self._connect(order, going))
 
@@ -135,7 +136,10 @@ class Source:
             self._feed(Connected(order.attempt, streams.network))
 
     async def _stands(self, order: Connect, going: Outgoing, streams: Streams) -> bool:
-        """The conversation and the sender, over `streams`, which are theirs from now on."""
+        """Start the control stream and the page sender, which take ownership of `streams`.
+
+        Return False after emitting `PeerLost` on failure.
+        """
         with contextlib.ExitStack() as opened:
             for sock in streams.socks:
                 opened.enter_context(sock)
@@ -169,21 +173,21 @@ class Source:
         return True
 
     async def _kept_there(self, name: VmName, streams: Streams) -> Hashes | None:
-        """What the target has kept of the VM from an earlier stay, if it has and it is asked."""
+        """Receive the hashes of the target's cached image of the VM, if it offered one."""
         vm = self._vms.get(name)
         if vm is None or not streams.kept:
             return None
         return await kept_pages.hear(streams.socks[1], vm.spec.pages)
 
     def _heard(self, going: Outgoing, turn: int, event: Event) -> None:
-        """Of a connection that has broken nothing is heard any more."""
+        """Forward an event unless it comes from an earlier connection generation."""
         if going.turn == turn:
             self._feed(event)
 
-    # ---- S5 to S7, when the connection breaks
+    # ---- Reconnecting during pre-copy (S5 to S7)
 
     def reconnect(self, order: Reconnect) -> None:
-        """Ends in Reconnected or PeerLost."""
+        """Replace the broken streams. Completes with `Reconnected` or `PeerLost`."""
         going = self._attempts[order.attempt]
         broken_turn, going.turn = going.turn, going.turn + 1
         going.job = self._spawn(self._reconnect(order, going, broken_turn, going.job))
@@ -195,7 +199,7 @@ class Source:
         broken_turn: int,
         before: asyncio.Task[None] | None,
     ) -> None:
-        assert going.order is not None, "who connects again has connected before"
+        assert going.order is not None, "reconnect without an earlier connect"
         if going.talk is not None:
             going.talk.close()
             going.talk = None
@@ -214,10 +218,10 @@ class Source:
         if await self._stands(going.order, going, streams):
             self._feed(Reconnected(again.attempt, streams.network))
 
-    # ---- S5 to S9
+    # ---- Rounds and last pages (S5 to S9)
 
     def send_round(self, order: SendRound) -> None:
-        """Ends in RoundSent or PeerLost."""
+        """Start a round. Completes with `RoundSent`, `ConnectionBroken` or `PeerLost`."""
         going = self._attempts[order.attempt]
         going.job = self._spawn(self._send_round(order, going, going.turn))
 
@@ -226,7 +230,7 @@ class Source:
         if vm is not None and going.tracker is None:
             await vm.end_watches()
         if going.turn != turn:
-            return  # it has not begun, and the connection that it was for is gone
+            return  # the connection broke before the round started
         asked = Pass(order.round, rate_bytes_per_s=going.least(order.rate_bytes_per_s))
         throttle = 0.0 if vm is None or vm.worker is None else vm.worker.throttle
         meter = Meter(going.leaves_by)
@@ -237,7 +241,10 @@ class Source:
             self._feed(RoundSent(order.attempt, with_parts(record, going.parts)))
 
     def send_last_pages(self, order: SendLastPages) -> None:
-        """Ends in LastPagesSent or PeerLost."""
+        """Start the last round.
+
+        Completes with `LastPagesSent`, `ConnectionBroken` or `PeerLost`.
+        """
         going = self._attempts[order.attempt]
         asked = Pass(order.round, True, going.least(order.rate_bytes_per_s))
         job = self._begin_pass(going, asked)
@@ -258,10 +265,10 @@ class Source:
             digest = await vm.digest(order.verify)
         self._feed(LastPagesSent(order.attempt, record, digest, boottime() - began_s))
 
-    # ---- S8, S9 and S14 of a post-copy
+    # ---- Post-copy (S8, S9, S14)
 
     def open_pull(self, order: OpenPull) -> None:
-        """Ends in MapDrawn or PeerLost."""
+        """Open the post-copy connection. Completes with `DiscardBitmapReady` or `PeerLost`."""
         going = self._attempts[order.attempt]
         vm = self._vms.get(going.vm)
         if vm is None or vm.is_ending or going.order is None or going.dirty is None:
@@ -275,7 +282,9 @@ class Source:
     async def _draw_map(
         self, going: Outgoing, serving: Serving, dirty: DirtyPages, spec: VmSpec
     ) -> None:
-        """Once the connection stands, since the target waits for it when the guest is paused."""
+        """Build the discard bitmap once connected, so that the paused guest never waits for a
+        connect.
+        """
         attempt = serving.attempt
         try:
             await serving.joined()
@@ -286,7 +295,7 @@ class Source:
         self._feed(MapDrawn(attempt, missing_parts(attempt, going.named.to_map(spec.pages))))
 
     def name_again(self, attempt: AttemptId) -> None:
-        """Ends in MapDrawn or PeerLost."""
+        """Scan for newly dirtied pages. Completes with `DiscardBitmapReady` or `PeerLost`."""
         going = self._attempts[attempt]
         vm = self._vms.get(going.vm)
         if vm is None or vm.is_ending or going.tracker is None:
@@ -308,30 +317,36 @@ class Source:
         self._feed(MapDrawn(attempt, missing_parts(attempt, more.to_map(spec.pages))))
 
     def send_late(self, order: SendLate) -> None:
-        """It is the target that hears the end of it."""
+        """Send the late pages. Only the target gets a completion event."""
         going = self._attempts[order.attempt]
         vm = self._vms.get(going.vm)
         if vm is None or vm.is_ending or going.serving is None or going.dirty is None:
-            return  # the core hears of that otherwise
+            return  # the VM's loss is reported separately
         look = LastLook(order.round, going.dirty, vm.spec, going.named, order.most_pages)
         going.serving.send_late(look, going.thread)
 
     def digest(self, order: DigestMemory) -> None:
-        """After `send_late`. Ends in MemoryDigested or PeerLost."""
+        """Compute the digest after `send_late_pages`.
+
+        Completes with `MemoryDigested` or `PeerLost`.
+        """
         going = self._attempts[order.attempt]
         if going.serving is not None:
             going.job = self._spawn(going.serving.digest(order.verify))
 
     def serve(self, attempt: AttemptId) -> None:
-        """Ends in PullServed, if the target lasts."""
+        """Report the post-copy connection's state.
+
+        `PostcopyServed` follows if the target survives.
+        """
         if (serving := self._attempts[attempt].serving) is not None:
             serving.tell()
 
-    # ---- passes
+    # ---- Running a round
 
     def _begin_pass(self, going: Outgoing, asked: Pass) -> PassJob:
-        """It is under way when this returns; one that could not begin has failed already."""
-        assert going.pass_job is None or going.pass_job.done(), "one pass at a time"
+        """Start a round immediately. If it cannot start, the returned future holds the error."""
+        assert going.pass_job is None or going.pass_job.done(), "a round is already in progress"
         try:
             going.pass_job = self._pass_of(going, asked)
         except (ClusterError, OSError) as error:
@@ -343,8 +358,8 @@ class Source:
         vm = self._vms.get(going.vm)
         if vm is None or vm.is_ending or going.sender is None:
             raise NotReady(GONE)
-        assert vm.worker is not None, "a VM that migrates has a worker"
-        assert vm.memory is not None, "and memory"
+        assert vm.worker is not None, "a migrating VM has a worker"
+        assert vm.memory is not None, "a migrating VM has memory"
         if going.tracker is None or going.dirty is None:
             going.tracker = sparing(self._tracker(vm.worker), vm.memory.pages)
             going.dirty = DirtyPages(going.tracker, going.travel.marking, vm.memory.pages)
@@ -356,7 +371,11 @@ class Source:
     async def _passed(
         self, attempt: AttemptId, going: Outgoing, turn: int, job: PassJob
     ) -> RoundRecord | None:
-        """Its record; None if it has failed, which the core is told, or its connection is gone."""
+        """Wait for a round, reporting progress, and return its record.
+
+        Return None if the round failed, which is reported as an event, or if its connection was
+        replaced.
+        """
         began_s = boottime()
         try:
             while not job.done():
@@ -378,15 +397,16 @@ class Source:
         return worker.tracker()
 
     def _pass(self, going: Outgoing, work: Callable[[], RoundRecord]) -> Awaitable[RoundRecord]:
-        """In a thread, so that the event loop is free for heartbeats; it begins at once, since a
-        guest may wait for it.
+        """Run a round in a thread, so that heartbeats are not delayed.
+
+        It starts at once, because a paused guest may be waiting for it.
         """
         return going.thread.ahead(work)
 
-    # ---- the end
+    # ---- Shutdown
 
     def close(self, attempt: AttemptId) -> asyncio.Task[None] | None:
-        """Say what still waits to be said, end the streams, forget the attempt."""
+        """Flush pending messages, close the streams and drop the attempt."""
         going = self._attempts.pop(attempt, None)
         return None if going is None else self._spawn(self._close(going))
 
@@ -403,10 +423,10 @@ class Source:
             await asyncio.to_thread(going.sender.close)
         if going.pass_job is not None:
             await asyncio.gather(going.pass_job, return_exceptions=True)
-        await going.thread.end()  # before the tracker goes, with which it may still look
+        await going.thread.end()  # before closing the tracker, which the thread may still use
         if going.tracker is not None:
             going.tracker.close()
-        # They keep the VM's mapping; the collector of cycles is in no hurry.
+        # These reference the VM's mapping, and the cycle collector may not run for a long time.
         going.talk = going.sender = going.dirty = going.tracker = going.broken = None
 
     async def close_all(self) -> None:

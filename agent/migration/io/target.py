@@ -1,4 +1,4 @@
-"""The target's hands: reserve, listen for the source, receive pages, open the VM's disks."""
+"""The target's I/O driver: reserves the VM, accepts the source, receives pages and opens disks."""
 
 import asyncio
 import socket
@@ -53,11 +53,11 @@ from protocol.names import AttemptId, Hold, NetworkName, VmName
 GREETED_WITHIN_S = 5.0
 ACCEPT_AGAIN_S = 0.1
 STRANGERS_MAX = 64
-"""Connections that have not greeted yet; one more is closed unheard."""
+"""Limit on connections that have not completed the handshake. Further ones are closed unread."""
 
 
 class Target:
-    """Carries out the target's part of attempts, and listens for sources on every network."""
+    """Executes the target's actions for all attempts, and listens for sources on every network."""
 
     def __init__(
         self,
@@ -86,23 +86,21 @@ class Target:
         if talk is not None:
             talk.say(message)
 
-    # ---- listening
+    # ---- Accepting connections
 
     def listen(self, addresses: Mapping[NetworkName, str], port: int) -> None:
-        """The same port on all networks; if it is 0, one of the kernel's choice that is free on all
-        of them.
-        """
+        """Listen on `port` on all networks; with port 0, on one that is free on all of them."""
         self._listeners = listeners(list(addresses.values()), port, STREAMS_MAX)
         self.port = self._listeners[0].getsockname()[1] if self._listeners else port
 
     async def accept(self) -> None:
-        """Take connections on every network until cancelled."""
+        """Accept connections on every network until cancelled."""
         async with asyncio.TaskGroup() as group:
             for listener in self._listeners:
                 group.create_task(self._accept(listener, group))
 
     def stop_listening(self) -> None:
-        """Free the ports; once nobody accepts any more."""
+        """Close the listening sockets. Call this after `accept` was cancelled."""
         for listener in self._listeners:
             listener.close()
 
@@ -111,7 +109,7 @@ class Target:
         while True:
             try:
                 sock, peer = await loop.sock_accept(listener)
-            except OSError as error:  # no descriptors left, or the peer left the queue
+            except OSError as error:  # out of descriptors, or the peer left the backlog
                 self._log.warning("not-accepted", reason=error.strerror)
                 await asyncio.sleep(ACCEPT_AGAIN_S)
                 continue
@@ -122,7 +120,7 @@ class Target:
             group.create_task(self._greet(sock, f"{peer[0]}:{peer[1]}"))
 
     async def _greet(self, sock: socket.socket, peer: str) -> None:
-        """Hear who it is; give the connection to its attempt, or close it."""
+        """Run the handshake, then hand the connection to its attempt or close it."""
         is_taken = False
         try:
             sock.setblocking(False)
@@ -132,7 +130,7 @@ class Target:
                     sock, begun = await self._encrypted(sock, begun), b""
                 said = await handshake.hear_one(sock, Greeting | PullGreeting, begun)  # type: ignore[arg-type]
                 incoming = self._attempts.get(said.attempt)
-                refusal = "no such attempt is expected here" if incoming is None else None
+                refusal = "unknown attempt" if incoming is None else None
                 if incoming is not None:
                     await self._take_turn(said, incoming)
                     refusal = why_unproven(sock, incoming) or why_not(said, incoming)
@@ -141,7 +139,8 @@ class Target:
                     await handshake.say(sock, Abandoned(said.attempt, refusal or ""))
                     return
                 await handshake.say(sock, greeted(said, incoming))
-            # Another connection may have taken its place, or the attempt ended, meanwhile.
+            # Meanwhile another connection may have replaced this one, or the attempt may have
+            # ended.
             if self._attempts.get(said.attempt) is incoming and not why_not(said, incoming):
                 await self._take(sock, said, incoming)
                 is_taken = True
@@ -153,24 +152,22 @@ class Target:
                 sock.close()
 
     async def _encrypted(self, sock: socket.socket, begun: bytes) -> EncryptedSocket:
-        """With one of the sources that are expected to come so."""
+        """Run the TLS handshake, trusting only the sources of the current encrypted attempts."""
         known = {incoming.order.certificate for incoming in self._attempts.values()} - {b""}
         if not known:
-            raise NotTrusted("it wants to talk encrypted, and nobody is expected who does")
+            raise NotTrusted("it requested TLS, but no encrypted migration is expected")
         trust = self._credentials.context(known, is_server=True)
         return await encrypted(sock, trust, is_server=True, begun=begun)
 
     async def _take_turn(self, said: Greeting | PullGreeting, incoming: Incoming) -> None:
-        """A source that comes again takes the place of what is left of its connection, if the
-        attempt can go on.
-        """
+        """Replace the old streams when the source reconnects, if the attempt can be resumed."""
         if isinstance(said, PullGreeting) or said.turn <= incoming.now.turn:
             return
         if why_unknown(said, incoming) is not None:
             return
         if incoming.clearing is None and incoming.now.stands:
-            # Nobody has noticed here yet; what is left of it is left in the same way.
-            self._feed(CopyBroke(said.attempt, "the source has connected again"))
+            # This side has not noticed the break yet, so handle it like any other.
+            self._feed(CopyBroke(said.attempt, "the source reconnected"))
         if incoming.clearing is not None:
             await asyncio.shield(incoming.clearing)
             if said.turn > incoming.now.turn:
@@ -195,7 +192,7 @@ class Target:
             self._spawn(now.talk.run())
         else:
             memory = incoming.vm.memory
-            assert memory is not None, "a source is let in once the memory is reserved"
+            assert memory is not None, "a source is accepted only after memory is reserved"
             assert incoming.fresh is not None
             if tells_kept(said, incoming.vm):
                 await self._tell_kept(sock, said, incoming)
@@ -216,21 +213,28 @@ class Target:
                 receiver.start()
 
     async def _tell_kept(self, sock: socket.socket, said: Greeting, incoming: Incoming) -> None:
-        """Once: after the first batch the pages are not what they were."""
+        """Send the cached image's hashes. This happens once: the first batch makes them stale."""
         image, incoming.vm.image = incoming.vm.image, None
-        assert image is not None, "it was there when the source was greeted"
+        assert image is not None, "the image was offered in the handshake"
         await kept_pages.tell(sock, image)
         if self._attempts.get(said.attempt) is not incoming or why_not(said, incoming):
-            raise ConnectionAbortedError("the attempt has ended, or has this stream already")
+            raise ConnectionAbortedError("the attempt has ended or already has this stream")
 
     def await_source(self, attempt: AttemptId) -> None:
-        """Ends in SourceReturned, if it comes."""
+        """Tear down the broken streams.
+
+        Completes with `SourceReconnected` if the source returns.
+        """
         incoming = self._attempts[attempt]
         incoming.now.leave()
         incoming.clearing = self._spawn(incoming.clear(incoming.now))
 
     def _heard(self, now: Arrivals, event: Event) -> None:
-        """A source that is lost before all its streams stand may come again on another network."""
+        """Forward a control stream event.
+
+        A source that disconnects before all streams are established may retry on another network,
+        so that is not reported.
+        """
         if now.is_over:
             return
         if now.stands or not isinstance(event, PeerLost | CopyBroke):
@@ -260,10 +264,10 @@ class Target:
             case StreamFailed(error=error):
                 self._feed(PeerLost(attempt, str(error)))
 
-    # ---- S3, S9, S10
+    # ---- Reservation (S3)
 
     def reserve(self, order: Reserve) -> None:
-        """Ends in ReserveDone or ReserveFailed."""
+        """Reserve memory and a worker. Completes with `ReserveDone` or `ReserveFailed`."""
         vm = self._vms.reserve(order.vm, order.spec, Hold.ATTEMPT)
         incoming = self._attempts[order.attempt] = Incoming(order, vm)
         vm.making = incoming.job = self._spawn(self._reserve(order, incoming))
@@ -284,23 +288,23 @@ class Target:
         self._feed(ReserveDone(order.attempt))
 
     def _register(self, order: Reserve) -> None:
-        """Now, so that no paused guest waits for the file."""
+        """Write the VM's configuration now, to keep that out of the blackout."""
         try:
             self._storage.register(order.vm, order.next_epoch, order.spec)
         except OSError as error:
             raise Refused(f"The configuration of {order.vm} cannot be written: {error}") from error
 
-    # ---- S8, S9 and S14 of a post-copy
+    # ---- Post-copy (S8, S9, S14), verification (S9) and storage (S10)
 
     def punch(self, order: PunchPages) -> None:
         self._pulling(order.attempt).punch(order.first, order.bitmap)
 
     def count_missing(self, attempt: AttemptId) -> None:
-        """Ends in MissingCounted."""
+        """Finish discarding. Completes with `PagesDiscarded`."""
         self._pulling(attempt).count()
 
     def pull(self, attempt: AttemptId) -> None:
-        """Ends in PullDone, if the source lasts."""
+        """Fetch the missing pages. Completes with `PostcopyDone` if the source survives."""
         self._pulling(attempt).begin()
 
     def _pulling(self, attempt: AttemptId) -> Pulling:
@@ -310,19 +314,19 @@ class Target:
         return incoming.pulling
 
     def digest(self, order: DigestMemory) -> None:
-        """Ends in MemoryDigested."""
+        """Compute the memory digest. Completes with `MemoryDigested`."""
         self._spawn(self._digest(order, self._attempts[order.attempt]))
 
     async def _digest(self, order: DigestMemory, incoming: Incoming) -> None:
         vm, pulling = incoming.vm, incoming.pulling
         if vm.is_ending:
-            return  # the core hears VmFailed
+            return  # VmFailed is reported instead
         began_s = boottime()
         digest = await vm.digest(order.verify, None if pulling is None else pulling.missing())
         self._feed(MemoryDigested(order.attempt, digest, boottime() - began_s))
 
     def open_storage(self, order: OpenStorage) -> None:
-        """Ends in StorageDone or StorageFailed."""
+        """Open the VM's disks. Completes with `StorageReady` or `StorageFailed`."""
         self._spawn(self._open_storage(order, self._attempts[order.attempt].vm))
 
     async def _open_storage(self, order: OpenStorage, vm: Vm) -> None:
@@ -331,16 +335,16 @@ class Target:
         except (ClusterError, OSError) as error:
             self._feed(StorageFailed(order.attempt, f"{order.vm}: {error}"))
         else:
-            if not vm.is_ending:  # else the core hears VmFailed, once the memory is given back
+            if not vm.is_ending:  # otherwise VmFailed follows once the memory is freed
                 self._feed(StorageDone(order.attempt))
 
     def close_storage(self, vm: VmName) -> None:
         self._storage.unregister(vm)
 
-    # ---- the end
+    # ---- Shutdown
 
     def close(self, attempt: AttemptId) -> asyncio.Task[None] | None:
-        """Say what still waits to be said, end the streams, forget the attempt."""
+        """Flush pending messages, close the streams and drop the attempt."""
         incoming = self._attempts.pop(attempt, None)
         return None if incoming is None else self._spawn(self._close(incoming))
 
@@ -354,7 +358,7 @@ class Target:
         if incoming.clearing is not None:
             await asyncio.gather(incoming.clearing, return_exceptions=True)
         await incoming.now.end()
-        # They keep the VM's mapping; the collector of cycles is in no hurry.
+        # These reference the VM's mapping, and the cycle collector may not run for a long time.
         incoming.now.receivers.clear()
         incoming.now.talk = None
 

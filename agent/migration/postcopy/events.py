@@ -1,19 +1,20 @@
-"""Post-copy: what the machines of a migration want done for it, and what can happen to it."""
+"""Actions and events of a post-copy migration."""
 
 from dataclasses import dataclass
 
 from protocol.messages import MissingPages, RoundRecord
 from protocol.names import AttemptId, Epoch, NetworkName, VmName
 
-# ---- wanted of the source
+# ---- Source actions
 
 
 @dataclass(frozen=True, slots=True)
 class OpenPull:
-    """S7: connect for what the target will lack, and keep connecting until the attempt is closed.
-    What is dirty then will not travel: the target may take it out at once. Ends in MapDrawn once
-    the connection stands, or in PeerLost. `rates`: how fast pages may be pulled over each network,
-    in bytes per second; 0 for no limit.
+    """Open the post-copy connection (S7), and keep reconnecting until the attempt is closed.
+
+    Pages that are dirty now are not sent before the switchover, so the target may discard them at
+    once. Completes with `DiscardBitmapReady` once connected, or with `PeerLost`. `rates`: the limit
+    on each network in bytes per second; 0 means no limit.
     """
 
     attempt: AttemptId
@@ -22,8 +23,9 @@ class OpenPull:
 
 @dataclass(frozen=True, slots=True)
 class NameAgain:
-    """S7: what the guest has written while the target took the others out will not travel either.
-    Ends in MapDrawn, of those alone, or in PeerLost.
+    """Find the pages dirtied while the target was discarding the first set (S7).
+
+    Completes with `DiscardBitmapReady` for the new pages only, or with `PeerLost`.
     """
 
     attempt: AttemptId
@@ -31,9 +33,10 @@ class NameAgain:
 
 @dataclass(frozen=True, slots=True)
 class SendLate:
-    """S9, guest paused: over the pull's connection, before all else, and again on each new one
-    until it is there, what the guest wrote after it was named. So many pages travel at most; of
-    more the target is told that they are missing, too.
+    """Send the pages dirtied since the discard bitmap (S9), with the guest paused.
+
+    They go first on the post-copy connection, and again after each reconnect. If there are more
+    than `pages_max`, the target is told to discard them instead.
     """
 
     attempt: AttemptId
@@ -43,8 +46,9 @@ class SendLate:
 
 @dataclass(frozen=True, slots=True)
 class ServePages:
-    """S14: say how it stands with the connection, each time that this changes (PullJoined,
-    PullBroke), and that the target has all (PullServed). Pages were served before, if asked for.
+    """Report the post-copy connection's state and its changes (S14), until `PostcopyServed`.
+
+    Page requests are served even before this action.
     """
 
     attempt: AttemptId
@@ -52,17 +56,17 @@ class ServePages:
 
 @dataclass(frozen=True, slots=True)
 class EndGuest:
-    """The VM is another node's: end its worker and close its disks, and keep its pages."""
+    """Stop the worker and close the disks of a VM that has moved away, but keep its memory."""
 
     vm: VmName
 
 
-# ---- wanted of the target
+# ---- Target actions
 
 
 @dataclass(frozen=True, slots=True)
 class PunchPages:
-    """Take these pages out of memory: they do not come before the switch."""
+    """Discard these pages from memory. They will be fetched after the switchover."""
 
     attempt: AttemptId
     first: int
@@ -71,8 +75,9 @@ class PunchPages:
 
 @dataclass(frozen=True, slots=True)
 class CountMissing:
-    """Say how many pages are out of memory, all that was named. Ends in MissingCounted; what is
-    late is let in from then on, and ends in LateLanded.
+    """Wait until all requested pages are discarded. Completes with `PagesDiscarded`.
+
+    Late pages are accepted from then on, and end with `LatePagesArrived`.
     """
 
     attempt: AttemptId
@@ -80,8 +85,9 @@ class CountMissing:
 
 @dataclass(frozen=True, slots=True)
 class PullPages:
-    """S14: ask for all that is missing, and first for what the guest stands before. Each end of
-    its connection is a PullBroke, each new one a PullJoined; ends in PullDone.
+    """Fetch all missing pages (S14), starting with those that the guest is blocked on.
+
+    Reports `PostcopyConnected` and `PostcopyDisconnected`, and completes with `PostcopyDone`.
     """
 
     attempt: AttemptId
@@ -89,7 +95,7 @@ class PullPages:
 
 @dataclass(frozen=True, slots=True)
 class LoseVm:
-    """The VM cannot go on: end it here as failed."""
+    """Stop a VM that cannot continue, and report it as failed."""
 
     vm: VmName
     epoch: Epoch
@@ -100,12 +106,12 @@ SourcePull = OpenPull | NameAgain | SendLate | ServePages | EndGuest
 TargetPull = PunchPages | CountMissing | PullPages
 PullAction = SourcePull | TargetPull
 
-# ---- happened
+# ---- Events
 
 
 @dataclass(frozen=True, slots=True)
 class MapDrawn:
-    """What will not travel, as far as it is known before the pause."""
+    """The pages known before the pause to be left for post-copy."""
 
     attempt: AttemptId
     parts: tuple[MissingPages, ...]
@@ -113,8 +119,9 @@ class MapDrawn:
 
 @dataclass(frozen=True, slots=True)
 class MissingCounted:
-    """So many pages are out of the target's memory; with a `reason` that could not be done.
-    `is_whole`: then none is, as this machine can hold no guest at a page that is missing.
+    """The target has discarded `pages` pages. A `reason` means that discarding failed.
+
+    `is_intact`: nothing was discarded, because this machine cannot block a guest on a missing page.
     """
 
     attempt: AttemptId
@@ -125,9 +132,7 @@ class MissingCounted:
 
 @dataclass(frozen=True, slots=True)
 class LateLanded:
-    """S9: each page of the target's memory is what it was when the guest was paused, or missing, as
-    so many are.
-    """
+    """The late pages have arrived (S9). `pages` are missing; all others match the paused guest."""
 
     attempt: AttemptId
     pages: int
@@ -135,15 +140,16 @@ class LateLanded:
 
 @dataclass(frozen=True, slots=True)
 class PullJoined:
-    """Source and target can talk about missing pages (again)."""
+    """The post-copy connection was established or re-established."""
 
     attempt: AttemptId
 
 
 @dataclass(frozen=True, slots=True)
 class PullBroke:
-    """They cannot at the moment. `is_over`: the other end has said that it will not go on.
-    `left_pages`: what a target still lacks.
+    """The post-copy connection is down.
+
+    `is_final`: the peer has aborted. `left_pages`: how many pages the target is still missing.
     """
 
     attempt: AttemptId
@@ -154,7 +160,7 @@ class PullBroke:
 
 @dataclass(frozen=True, slots=True)
 class PullServed:
-    """The source: the target has all pages; `record` tells what it was sent."""
+    """Source: the target has all pages. `record` describes what was sent."""
 
     attempt: AttemptId
     record: RoundRecord
@@ -162,21 +168,21 @@ class PullServed:
 
 @dataclass(frozen=True, slots=True)
 class PullDone:
-    """The target: no page is missing any more."""
+    """Target: all pages have arrived."""
 
     attempt: AttemptId
 
 
 @dataclass(frozen=True, slots=True)
 class PeerLeft:
-    """The other end's life is not in the view that this node lives by."""
+    """The peer's incarnation is not in this node's current view."""
 
     reason: str
 
 
 @dataclass(frozen=True, slots=True)
 class Superseded:
-    """The VM starts somewhere under a newer epoch than the attempt's."""
+    """The VM is being started under a newer epoch than the attempt's."""
 
 
 AfterCommit = PullJoined | PullBroke | PullServed | PullDone | PeerLeft | Superseded

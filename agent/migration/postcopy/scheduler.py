@@ -1,7 +1,7 @@
-"""Post-copy, the source: which of the pages that the target lacks travel next.
+"""The order in which a post-copy source sends the missing pages.
 
-What the guest there stands before goes first, the rest in the order of memory from there on, since
-who reads one page soon reads its neighbours.
+Pages that the guest faulted on go first. The rest follow in address order from there, since a guest
+tends to touch neighbouring pages next.
 """
 
 from collections.abc import Iterable
@@ -13,18 +13,18 @@ from agent.memory.quantiles import distinct
 from agent.migration.postcopy import wire
 
 WINDOW_PAGES = 4096
-"""How much of the map is looked through at once."""
+"""How many pages of the bitmap are scanned at once."""
 
 
 class PullOrder:
-    """Of one VM of `vm_pages`, over one connection after the other."""
+    """The send queue for one VM of `vm_pages` pages. It is reused across reconnects."""
 
     def __init__(self, vm_pages: int, push_pages: int) -> None:
         self.left = 0
-        """Pages that are to be sent yet; none is known until the whole map was told."""
+        """Pages still to send; 0 until the target's whole bitmap has arrived."""
 
         self.push_pages = push_pages
-        """So many go at once at most that nobody waits for: who waits has to wait for them."""
+        """The maximum size of a background batch. A faulted page may have to wait behind one."""
 
         self._pages = vm_pages
         self._lacking = np.zeros(vm_pages, np.bool_)
@@ -33,27 +33,28 @@ class PullOrder:
 
     @property
     def is_waited_for(self) -> bool:
-        """The guest stands before a page."""
+        """Whether the guest is blocked on a page."""
         return bool(self.left and self._demanded)
 
     def begin_anew(self) -> None:
-        """Another connection, on which the target says again what it lacks."""
+        """Reset for a new connection, on which the target sends its bitmap again."""
         self.left, self._demanded = 0, []
         self._lacking[:] = False
 
     def told(self, first: int, bitmap: bytes, is_last: bool) -> None:
-        """A part of the target's map; raises `BadBatch` if it names what the VM does not have."""
+        """Add part of the target's bitmap. Raises `BadBatch` for pages outside the VM."""
         wire.mark(self._lacking, first, bitmap)
         if is_last:
             self.left = int(self._lacking.sum())
 
     def wanted(self, pages: Iterable[int]) -> None:
-        """The guest stands before these; raises `BadBatch` if one is not the VM's."""
+        """Queue pages that the guest faulted on. Raises `BadBatch` for pages outside the VM."""
         self._demanded += wire.within(pages, self._pages)
 
     def take(self) -> Pages:
-        """The next to travel, ascending; they count as sent. Empty if what was asked for has been
-        sent before.
+        """Return the next pages in ascending order and mark them as sent.
+
+        The result is empty if the requested pages have already been sent.
         """
         if not self.left:
             return NO_PAGES
@@ -67,7 +68,7 @@ class PullOrder:
     def _asked_for(self) -> Pages:
         asked = distinct(np.array(self._demanded[: wire.PAGES_MAX], np.int64))
         del self._demanded[: wire.PAGES_MAX]
-        wanted: Pages = asked[self._lacking[asked]]  # what was sent before is on its way
+        wanted: Pages = asked[self._lacking[asked]]  # pages sent earlier are already in flight
         return wanted
 
     def _behind_cursor(self) -> Pages:

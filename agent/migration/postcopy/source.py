@@ -1,7 +1,7 @@
-"""Post-copy, the source: what will be missing, and S14, in which the target asks for it.
+"""The source's post-copy transitions: sending the discard bitmap (S7) and serving pages (S14).
 
-From the commit on this node never runs the guest again: its worker is ended, its disks are closed,
-and only the pages stay, until the target has them all or will never ask again.
+After the commit this node never runs the guest again. It stops the worker and closes the disks, and
+keeps the memory until the target has all pages or will never request more.
 """
 
 from dataclasses import replace
@@ -45,13 +45,16 @@ from protocol.messages import (
 from protocol.names import Step, Verify
 
 LATE_S = 0.001
-"""A run of pages that lie apart is taken out of memory in microseconds, and there are hundreds."""
+"""Time budget for sending late pages: about the cost of discarding them, at microseconds per run
+for hundreds of runs.
+"""
 
 
 def listing(state: Listing, event: Event, order: Migrate, context: NodeContext) -> Next | None:
-    """S7: what is dirty already goes out of the target's memory, and S10 is over where no other
-    node has to let go of a disk and nothing is compared, before the guest is paused. None: as in
-    every state before the consent.
+    """Have the target discard the dirty pages while the guest still runs (S7).
+
+    Storage (S10) is also opened early if no other node has to release a disk and nothing is
+    verified. Return None to use the default handling.
 
     The caller pauses the guest once the state is `ready` and a leader is connected.
     """
@@ -62,7 +65,7 @@ def listing(state: Listing, event: Event, order: Migrate, context: NodeContext) 
         case PeerSaid(_, MissingTaken(_, pages, reason)) if not state.opening:
             if reason:
                 return replace(state, precopy=_without(state.precopy, reason), ready=True), ()
-            if pages and not state.again:  # that took long, and the guest went on writing
+            if pages and not state.again:  # the guest kept writing during the discard
                 return replace(state, again=True), (NameAgain(order.attempt),)
             if context.has_files or order.verify is not Verify.OFF:
                 return replace(state, ready=True), ()
@@ -75,13 +78,15 @@ def listing(state: Listing, event: Event, order: Migrate, context: NodeContext) 
 
 
 def _without(precopy: PrecopyProgress, reason: str) -> PrecopyProgress:
-    """What is left travels before the switch after all, and the record says why."""
-    note = f"Not after the switch, but before it: the target says that {reason}"
+    """Fall back to a pre-copy switchover and add the cause to the stop reason."""
+    note = f"Fell back to pre-copy because the target reported: {reason}"
     return replace(precopy, post_copy=False, stop_reason=f"{precopy.stop_reason} {note}")
 
 
 def late(precopy: PrecopyProgress, order: Migrate) -> SendLate:
-    """S9: as many pages travel as take no longer than it takes to name them."""
+    """Build the action for the late pages (S9), limited to what is faster to send than to
+    discard.
+    """
     seconds = sum(record.seconds for record in precopy.rounds)
     pages = sum(record.pages for record in precopy.rounds)
     most = int(pages / seconds * LATE_S) if seconds > 0 else 0
@@ -95,7 +100,7 @@ def committed(
     order: Migrate,
     context: NodeContext,
 ) -> Next:
-    """S11 is over and the VM is the target's, without all of its pages."""
+    """Start serving pages after the commit (S11), unless the target already has them all."""
     state = Serving(ended, switchover.precopy)
     if served is not None:
         return _served(state, served, order, context)
@@ -105,7 +110,7 @@ def committed(
 
 
 def serve(state: Serving, event: Event, order: Migrate, context: NodeContext, now: float) -> Next:
-    """Until the target has all, or can be known to ask no more. The guest stays where it is."""
+    """Serve pages until the target has them all or is known to need no more."""
     match event:
         case PullServed(_, record):
             return _served(state, record, order, context)
@@ -118,7 +123,8 @@ def serve(state: Serving, event: Event, order: Migrate, context: NodeContext, no
                 return _leave(state, order)
             return (state if state.broken_s is not None else replace(state, broken_s=now)), ()
         case PeerLeft():
-            # It may be cut off from the coordinator alone: as long as it asks it is given.
+            # The target may only be cut off from the coordinator, so keep serving while it is
+            # connected.
             gone = replace(state, has_left=True)
             return (gone, ()) if state.broken_s is None else _leave(gone, order)
         case VmLost():
@@ -131,7 +137,7 @@ def serve(state: Serving, event: Event, order: Migrate, context: NodeContext, no
 
 def _served(state: Serving, record: RoundRecord, order: Migrate, context: NodeContext) -> Next:
     precopy = replace(state.precopy, rounds=(*state.precopy.rounds, record))
-    # What was not compared at the switch has come since, and always with a checksum.
+    # Pages that the digest did not cover were sent afterwards, always with a checksum.
     proven = order.verify is not Verify.OFF
     ended = replace(state.ended, verified=proven or None, rounds=precopy.rounds)
     state = replace(state, precopy=precopy, ended=ended)

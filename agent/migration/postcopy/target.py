@@ -1,7 +1,7 @@
-"""S14, the target: the guest runs here, and what it lacks is asked for from the source.
+"""The target's post-copy transitions (S14): the guest runs while missing pages are fetched.
 
-The commit is behind both: who has the VM is not in question any more. What is, is its memory. A
-source that is gone takes the missing pages along, and with them the VM, which is said.
+The migration is already committed, so ownership is settled. If the source is lost, the missing
+pages are lost with it, and the VM is reported as failed.
 """
 
 from dataclasses import replace
@@ -35,30 +35,34 @@ from agent.migration.target_states import (
 from agent.vm.holds import released
 from protocol.messages import Ended, Part, Reserve
 from protocol.names import Hold
+from protocol.units import plural
 
 
 def why_not_missing(reason: str) -> str:
-    return f"Missing pages cannot be served here: {reason}"
+    return f"The target cannot fetch missing pages: {reason}"
 
 
 def awaits_late(state: Digesting | Received | Opening | Prepared) -> bool:
-    """Whether it waits for what the guest wrote after its missing pages were named."""
+    """Return whether the state is still waiting for the late pages."""
     return state.missing is not None and not state.missing.has_late
 
 
 def takes_names(state: State) -> TypeGuard[Receiving | Received]:
-    """Whether pages may be named as missing: after the rounds, and again until the late ones."""
+    """Return whether a discard bitmap is valid now: after the rounds and before the late pages."""
     return isinstance(state, Receiving) or (isinstance(state, Received) and awaits_late(state))
 
 
 def compared(missing: Missing, order: Reserve) -> Next:
-    """S9: the source has the digest of all that is not missing here."""
+    """Verify the pages that are present (S9).
+
+    The digest starts once the late pages have arrived.
+    """
     digests = DigestMemory(order.attempt, order.verify)
     return Digesting(missing), (digests,) if missing.has_late else ()
 
 
 def _known(state: Resuming, pages: int, order: Reserve, context: NodeContext, now: float) -> Next:
-    """S9 took longer than the commit."""
+    """Resume the guest when the late pages (S9) arrive after the commit."""
     assert state.pull is not None
     ended = replace(state.ended, parts=(Part("last pages", max(0.0, now - state.since_s)),))
     pulled = replace(state.pull, left_pages=pages, awaits_late=False)
@@ -69,7 +73,7 @@ def _known(state: Resuming, pages: int, order: Reserve, context: NodeContext, no
 def pull(
     state: Resuming | Pulling, event: Event, order: Reserve, context: NodeContext, now: float
 ) -> Next:
-    """What happens between the commit and the last page."""
+    """Handle an event between the commit and the arrival of the last page."""
     ended, pulled = replace(state.ended, term=context.term), state.pull
     if pulled is None or pulled.is_done:
         return state, ()
@@ -89,13 +93,14 @@ def pull(
                 return _lose(state, pulled, reason, ended, order)
             return replace(state, pull=pulled), ()
         case PeerLeft(reason):
-            # It may be alive and cut off from the coordinator alone: what it still sends is good.
+            # The source may only be cut off from the coordinator, and the pages that it sends are
+            # valid.
             pulled = replace(pulled, has_left=True)
             if pulled.broken_s is not None:
                 return _lose(state, pulled, reason, ended, order)
             return replace(state, pull=pulled), ()
         case DeadlinePassed() if pulled.broken_s is not None:
-            reason = f"it could not be reached for {context.limits.pull_grace_s:g} s."
+            reason = f"it was unreachable for {context.limits.pull_grace_s:g} s."
             return _lose(state, pulled, reason, ended, order)
     return state, ()
 
@@ -107,9 +112,9 @@ def _over(ended: Ended, order: Reserve, *actions: Action) -> Next:
 def _lose(
     state: Resuming | Pulling, pulled: Pull, reason: str, ended: Ended, order: Reserve
 ) -> Next:
-    """Nobody has the pages any more. The guest must not go on without them."""
+    """Fail the VM: its missing pages are lost, and the guest must not continue without them."""
     why = (
-        f"The source was lost with {pulled.left_pages} pages that had not come ({reason})"
-        f" The memory of {order.vm} is gone."
+        f"Lost the source with {plural(pulled.left_pages, 'page')} still missing ({reason}) The "
+        f"memory of {order.vm} is lost."
     )
     return _over(ended, order, LoseVm(order.vm, state.epoch, why))

@@ -1,11 +1,11 @@
-"""Post-copy, the words and the bytes: maps of missing pages, and the batches that bring them.
+"""Post-copy wire format: bitmaps of missing pages, and the batches that deliver them.
 
     magic  version  kind  attempt  pages  payload    checksum   numbers        pages
     4s     u16      u16   u64      u32    u32        u64        pages x u32    payload bytes
 
-All numbers are little-endian. The checksum (xxh3, 64 bits) covers the numbers and the pages. A
-batch names up to `PAGES_MAX` pages, ascending; its kind says whether their bytes follow. Whoever
-reads one treats every byte as hostile.
+All numbers are little-endian. The checksum (xxh3, 64 bits) covers the page numbers and the
+contents. A batch lists up to `PAGES_MAX` pages in ascending order, and its kind determines whether
+their contents follow. The decoder treats its input as untrusted.
 """
 
 import enum
@@ -23,37 +23,37 @@ from protocol.errors import BadBatch
 from protocol.messages import MissingPages, PagesLacking
 from protocol.names import PAGE_BYTES, AttemptId, VmSpec
 from protocol.schema import BYTES_MAX
+from protocol.units import plural
 from protocol.workload import disk_bytes
 
 MAGIC = b"HVPP"
 VERSION = 2
 PAGES_MAX = 256
 PART_BYTES = BYTES_MAX
-"""How many bytes of a map travel in one message."""
+"""Maximum bitmap bytes per message."""
 
 GAP_PAGES = 2
-"""Up to so many pages between two that are missing are sent again: to take another run out of the
-target's memory and to bring it back costs as much as that.
+"""Gaps of up to this many pages between missing pages are discarded too.
+
+Resending them costs as much as discarding and restoring a separate run.
 """
 
 
 class Kind(enum.IntEnum):
-    """What a batch says of its pages."""
+    """The meaning of a batch's pages."""
 
     PAGES = 0
     ZEROS = 1
-    """They hold nothing but zeros."""
+    """The pages are all zeros."""
 
     LATE = 2
-    """The guest wrote them after it was named what the target lacks: they take the place of what
-    came before.
-    """
+    """The pages were dirtied after the discard bitmap and replace the target's copies."""
 
     ABSENT = 3
-    """The same, but they are missing from now on."""
+    """The pages were dirtied after the discard bitmap and must be discarded too."""
 
     LATE_ENDED = 4
-    """No more of these two come: it names no page."""
+    """No more LATE or ABSENT batches follow. This batch has no pages."""
 
 
 WITH_BYTES = (Kind.PAGES, Kind.LATE)
@@ -69,7 +69,7 @@ NOTHING: Content = np.empty((0, PAGE_BYTES // 8), np.uint64)
 
 @dataclass(frozen=True, slots=True)
 class Header:
-    """The fixed part of a batch, checked in itself but not yet against any VM."""
+    """The fixed part of a batch, validated but not yet checked against a VM's size."""
 
     kind: Kind
     attempt: AttemptId
@@ -83,10 +83,8 @@ class Header:
 
 
 def encode(attempt: AttemptId, kind: Kind, numbers: Pages, payload: Content = NOTHING) -> bytes:
-    """The bytes before the pages of one batch; `payload` is what follows them, if it is of a kind
-    with bytes.
-    """
-    assert len(numbers) <= PAGES_MAX, "the sender must split what it sends"
+    """Encode a batch's header and page numbers. The caller sends `payload` after them."""
+    assert len(numbers) <= PAGES_MAX, "the batch has too many pages"
     assert bool(len(numbers)) == (kind is not Kind.LATE_ENDED)
     assert len(payload) == (len(numbers) if kind in WITH_BYTES else 0)
     named = numbers.astype(_NUMBER).tobytes()
@@ -103,49 +101,56 @@ def checksum_of(numbers: bytes | memoryview, content: Content) -> int:
 
 
 def decode_header(data: bytes | bytearray | memoryview) -> Header:
-    """Read the fixed part, or raise BadBatch before anything is allocated for the rest."""
+    """Decode and validate a header. Raises `BadBatch` before anything is allocated for the body."""
     if len(data) != HEADER_BYTES:
-        raise BadBatch(f"a pull's header has {HEADER_BYTES} bytes, this one {len(data)}")
+        raise BadBatch(f"invalid post-copy header: expected {HEADER_BYTES} bytes, got {len(data)}")
     magic, version, number, attempt, pages, payload_bytes, checksum = _HEADER.unpack(data)
     if magic != MAGIC or version != VERSION:
-        raise BadBatch(f"a pull's batch begins with {MAGIC!r} and {VERSION}, not {magic!r}")
+        raise BadBatch(
+            f"invalid post-copy magic {magic!r} or version {version}: expected {MAGIC!r} and "
+            f"{VERSION}"
+        )
     if number not in set(Kind):
-        raise BadBatch(f"a pull's batch is of kind {number}, which nobody here knows")
+        raise BadBatch(f"unknown post-copy batch kind {number}")
     kind = Kind(number)
     if pages > PAGES_MAX or bool(pages) != (kind is not Kind.LATE_ENDED):
-        raise BadBatch(f"{pages} pages in a pull's batch of kind {kind.name}")
+        raise BadBatch(f"invalid page count {pages} in a post-copy batch of kind {kind.name}")
     if payload_bytes != (pages * PAGE_BYTES if kind in WITH_BYTES else 0):
-        raise BadBatch(f"{pages} pages do not take {payload_bytes} bytes")
+        raise BadBatch(f"payload size {payload_bytes} does not match {plural(pages, 'page')}")
     return Header(kind, AttemptId(attempt), pages, payload_bytes, checksum)
 
 
 def decode_numbers(header: Header, data: bytes | bytearray | memoryview, vm_pages: int) -> Pages:
-    """The batch's pages, every one of them inside a VM of `vm_pages` pages, or BadBatch."""
+    """Decode a batch's page numbers. Raises `BadBatch` unless they ascend and lie inside the VM."""
     numbers = np.frombuffer(data, dtype=_NUMBER).astype(np.int64)
     if len(numbers) != header.pages or bool((numbers[1:] <= numbers[:-1]).any()):
-        raise BadBatch("pages that do not ascend")
+        raise BadBatch("page numbers are not in ascending order")
     if len(numbers) and int(numbers[-1]) >= vm_pages:
-        raise BadBatch(f"a batch names page {int(numbers[-1])}, the VM has {vm_pages}")
+        raise BadBatch(
+            f"a batch contains page {int(numbers[-1])}, but the VM has {plural(vm_pages, 'page')}"
+        )
     return numbers
 
 
-# ---- which pages are missing
+# ---- Choosing the missing pages
 
 
 def missing_of(dirty: Runs, spec: VmSpec) -> Runs:
-    """What the target will lack of pages that it has not as they are now: not those that a worker
-    looks at before its guest runs, its registers and the disk's queue.
+    """Return the dirty pages that the target discards.
+
+    This excludes the pages that a worker reads before the guest runs: the registers and the disk
+    queue.
     """
     return _from_page(joined(dirty, GAP_PAGES), _at_once_pages(spec))
 
 
 def travelling_of(dirty: Runs, spec: VmSpec) -> Runs:
-    """The others: those that no target can be without."""
+    """Return the dirty pages that the target needs before the guest can resume."""
     return _before_page(dirty, _at_once_pages(spec))
 
 
 def missing_besides(named: Runs, late: Runs, spec: VmSpec) -> Runs:
-    """What the target will lack of `late`, and has not been named for it yet."""
+    """Return the discardable pages of `late` that are not yet `listed` for discarding."""
     late = _from_page(late, _at_once_pages(spec))
     if len(named) == 0:
         return late
@@ -156,15 +161,17 @@ def missing_besides(named: Runs, late: Runs, spec: VmSpec) -> Runs:
 
 @dataclass(frozen=True, slots=True)
 class LatePages:
-    """These travel before the guest runs on; those that are `absent` the target will lack, too."""
+    """The late pages: `to_send` go before the guest resumes, and `absent` are discarded."""
 
     travel: Runs
     absent: Runs
 
 
 def late_of(unsent: Runs, named: Runs, spec: VmSpec, most_pages: int) -> LatePages:
-    """Of what the target has not as it is now, and beside what it was `named`: what no target can
-    be without travels, and all of it unless the rest has more than `most_pages`.
+    """Split the unsent pages that are not yet `listed` for discarding.
+
+    Essential pages are always sent. The others are sent too, unless there are more than
+    `pages_max`.
     """
     always, more = travelling_of(unsent, spec), missing_besides(named, unsent, spec)
     if more.pages > most_pages:
@@ -188,11 +195,11 @@ def _from_page(runs: Runs, page: int) -> Runs:
     return Runs(starts, runs.ends[inside] - starts)
 
 
-# ---- maps
+# ---- Bitmaps
 
 
 def bitmaps(missing: PageMap) -> Iterator[tuple[int, bytes]]:
-    """The map in parts: the first page of each, and its bits. What has no page is left out."""
+    """Yield the bitmap in parts as (first page, bits), omitting empty parts."""
     packed = np.packbits(missing)
     for start in range(0, len(packed), PART_BYTES):
         named = np.flatnonzero(packed[start : start + PART_BYTES])
@@ -215,22 +222,26 @@ def lacking_parts(attempt: AttemptId, missing: PageMap) -> list[PagesLacking]:
 
 
 def mark(missing: PageMap, first: int, bitmap: bytes) -> Pages:
-    """Mark in `missing` what a part of a map names. Returns those that were not marked before;
-    BadBatch if it names what the VM does not have.
+    """Set the pages of one bitmap part in `missing` and return those that were not set before.
+
+    Raises `BadBatch` for pages outside the VM.
     """
     if first < 0 or first % 8 or first + len(bitmap) * 8 > -(-len(missing) // 8) * 8:
-        raise BadBatch(f"a map of {len(bitmap)} bytes from page {first} on, of {len(missing)}")
+        raise BadBatch(
+            f"invalid bitmap of {plural(len(bitmap), 'byte')} at page {first} for a VM of "
+            f"{plural(len(missing), 'page')}"
+        )
     named = np.flatnonzero(np.unpackbits(np.frombuffer(bitmap, np.uint8))) + first
     if len(named) and named[-1] >= len(missing):
-        raise BadBatch(f"a map names pages behind the last one, {len(missing) - 1}")
+        raise BadBatch(f"the bitmap has pages beyond the VM's last page, {len(missing) - 1}")
     new: Pages = named[~missing[named]]
     missing[new] = True
     return new
 
 
 def within(wanted: Iterable[int], vm_pages: int) -> Sequence[int]:
-    """The pages that were asked for; BadBatch if one is not the VM's."""
+    """Return the requested pages as a list. Raises `BadBatch` for pages outside the VM."""
     asked = list(wanted)
     if any(not 0 <= page < vm_pages for page in asked):
-        raise BadBatch(f"a page was asked for that a VM of {vm_pages} pages has not")
+        raise BadBatch(f"a requested page is outside the VM's {plural(vm_pages, 'page')}")
     return asked

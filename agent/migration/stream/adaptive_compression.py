@@ -1,10 +1,10 @@
-"""How much to pack pages: off, a little or more, by what the wire and the processor turn out to do.
+"""Choice of the compression level from the measured network and CPU speed.
 
-A page costs a second of whichever is slower, packing it or sending what is left of it, and part of
-the other one too, as far as they do not overlap. The wire is measured while pages travel, packing
-by trying a level now and then on a few pages, which may take a small share of the time only.
-All of it is measured by the clock on the wall, so that a processor that has others to serve is slow
-here as well.
+A page costs the longer of its compression time and its send time, plus the part of the shorter one
+that does not overlap. Network speed is measured from regular traffic. Compression speed is measured
+by occasionally probing a level on a few pages, within a small time budget.
+
+All measurements use wall-clock time, so a contended CPU counts as a slow one.
 """
 
 import math
@@ -15,65 +15,78 @@ from agent.migration.stream.compression import LZ4
 
 LEVELS = (LZ4, 1, 3, 6, 9)
 OFF = 0
-"""The choice not to pack; it stands before all levels, each of which is a choice by its place."""
+"""The choice of no compression. Choice n > 0 is the n-th entry of the levels."""
 
 FIRST_TRY = 2
 TRYING_SHARE = 0.01
-"""Of the time, what trying levels may take; the first try is on credit."""
+"""Fraction of the time that probes may take. An initial credit pays for the first."""
 
 CREDIT_S = 0.005
 LEFT_ALONE_BATCHES = 8
 SLOW_WIRE_S = 5e-9
 HIDDEN = 0.25
-"""What a try counts on a wire that takes longer than this for a byte: it has work meanwhile."""
+"""Discount on a probe's cost if a byte takes longer than SLOW_WIRE_S: the network stays busy
+meanwhile.
+"""
 
 NO_USE = 0.99
 HOPELESS = 4
-"""How many times less often pages are tried that did not become smaller."""
+"""Incompressible pages are probed this many times less often."""
 
 MEMORY_S = 0.1
-"""How long a measurement of the wire counts: what fills a socket's buffer moves at no time."""
+"""Decay time of network measurements.
+
+It must outlast filling the socket buffer, which takes no time.
+"""
 
 MEMORY_BATCHES = 12
 SETTLE_S = 0.02
 SETTLE_BATCHES = 4
 APART = 0.1
-"""How much of the shorter one of packing and sending is not hidden behind the other, at first."""
+"""Initial estimate of the part of the shorter phase (compress or send) that does not overlap the
+other.
+"""
 
 GAIN = 0.95
-"""Another choice must cost less than this share of the present one: figures tremble."""
+"""Hysteresis against noise: switch only if the new cost is below this fraction of the current
+one.
+"""
 
 GAIN_AGAIN = 0.99
 GAIN_MIN = 0.85
-"""With every change the next one must promise a little more, so that they come to an end."""
+"""Each switch tightens the threshold, down to this limit, so that the choice settles."""
 
 PACE_WEIGHT = 0.2
 REST_S = 0.25
 REST_S_MAX = 16.0
-"""Without packing after it was slower than expected, at first and at most: twice as long each time.
-"""
+"""Initial and maximum backoff after compression was slower than predicted. It doubles each time."""
 
 ALIKE = 1.03
-"""Choices whose costs are this close are equals, and the one that packs less is taken."""
+"""Costs within this ratio count as equal, and the lower level wins."""
 
 LOOK_AGAIN_S = 5.0
 LOOK_AGAIN_S_MAX = 60.0
 STARVED_SHARE = 0.2
-"""With less of the time spent on sending, the wire waits for the packing, and nobody knows how
-fast it is.
+"""If sending takes less than this share of the time, the stream is CPU-bound and the network speed
+cannot be measured.
 """
 
 
 @dataclass(slots=True)
 class _Pace:
-    """What a level does to these pages: seconds to pack a byte, and what is left of it."""
+    """A level's measured performance: compression time per byte, and compressed size as a
+    fraction.
+    """
 
     s_per_byte: float
     share: float
     known: int = 0
 
     def learn(self, s_per_byte: float, share: float) -> None:
-        """A mean of the last ones; the very first, in cold memory, is replaced by the second."""
+        """Update the moving average.
+
+        The second sample replaces the first, which ran with cold caches.
+        """
         self.known += 1
         weight = max(1 / self.known, PACE_WEIGHT)
         self.s_per_byte += weight * (s_per_byte - self.s_per_byte)
@@ -82,7 +95,7 @@ class _Pace:
 
 @dataclass(slots=True)
 class _Window:
-    """What went out lately under one choice; what is older counts less and less."""
+    """Exponentially decaying totals of the batches sent under the current choice."""
 
     raw_bytes: float = 0.0
     wire_bytes: float = 0.0
@@ -93,7 +106,7 @@ class _Window:
 
     def add(self, raw_bytes: int, wire_bytes: int, pack_s: float, send_s: float) -> None:
         took_s = pack_s + send_s
-        # However slow the wire, a few batches are looked at together.
+        # Average over several batches, however slow the network is.
         left = max(math.exp(-took_s / MEMORY_S), 1 - 1 / MEMORY_BATCHES)
         self.raw_bytes = self.raw_bytes * left + raw_bytes
         self.wire_bytes = self.wire_bytes * left + wire_bytes
@@ -111,7 +124,7 @@ class _Window:
 
 
 class Compression:
-    """The choice for one stream. `rate_bytes_per_s`: what it may send, 0 if nothing limits it."""
+    """The level selector for one stream. `rate_bytes_per_s` is its rate limit; 0 means none."""
 
     def __init__(self, rate_bytes_per_s: float = 0.0, levels: Sequence[int] = LEVELS) -> None:
         self._levels = tuple(levels)
@@ -132,23 +145,26 @@ class Compression:
         self._look_again_s = LOOK_AGAIN_S
 
     def begin(self, round_no: int) -> None:
-        """Short rounds are left alone: the last one, with the guest paused, is none to learn in."""
+        """Start a round. Later rounds delay probing, so that the short last round has no probes."""
         self._left_alone = LEFT_ALONE_BATCHES if round_no else 0
 
     @property
     def level(self) -> int | None:
-        """What to pack the next batch with, None for not at all."""
+        """The level for the next batch, or None for no compression."""
         return self._levels[self._choice - 1] if self._choice else None
 
     def to_try(self) -> int | None:
-        """A level to pack a few pages of the next batch with, to learn what it does to them."""
+        """Return a level to probe on a few pages of the next batch, or None."""
         if self._credit_s <= 0 or self._left_alone > 0:
             return None
         place = self._next_try()
         return self._levels[place - 1] if place else None
 
     def packed(self, level: int, raw_bytes: int, packed_bytes: int, seconds: float) -> None:
-        """So it was with `level`; `packed_bytes` are `raw_bytes` where packing was no use."""
+        """Record a compression at `level`.
+
+        `packed_bytes` equals `raw_bytes` if it saved nothing.
+        """
         place = self._levels.index(level) + 1
         s_per_byte, share = seconds / raw_bytes, packed_bytes / raw_bytes
         if (pace := self._paces.get(place)) is None:
@@ -162,10 +178,10 @@ class Compression:
             self._credit_s -= seconds * price
 
     def sent(self, raw_bytes: int, wire_bytes: int, pack_s: float, send_s: float) -> None:
-        """A batch has left; the choice for the next one may be another."""
+        """Record a sent batch and reconsider the level."""
         self._left_alone -= 1
         if self._has_switched:
-            # Most of what it waited for was the batch before it, which was packed otherwise.
+            # Skip this sample: it mostly waited for the previous batch, which used another level.
             self._has_switched = False
             return
         self._window.add(raw_bytes, wire_bytes, pack_s, send_s)
@@ -174,10 +190,12 @@ class Compression:
         if self._window.is_settled(0.0 if self._wire_s_least else SETTLE_S):
             self._choose(pack_s + send_s)
 
-    # ---- what is measured
+    # ---- Measurement
 
     def _measure_wire(self) -> None:
-        """The wire took no longer than sending and packing together, and no less than sending."""
+        """Update the network estimate, which lies between the send time and send plus compression
+        time.
+        """
         window = self._window
         least_s = window.send_s / window.wire_bytes
         most_s = (window.send_s + window.pack_s) / window.wire_bytes
@@ -192,13 +210,13 @@ class Compression:
         return (self._window.pack_s + self._window.send_s) / self._window.raw_bytes
 
     def _parts(self, place: int, wire_s: float) -> tuple[float, float]:
-        """What packing and sending take, the shorter one first."""
+        """Return the compression and send time per byte, the shorter one first."""
         pace = self._paces[place]
         packing_s, sending_s = pace.s_per_byte, pace.share * wire_s
         return min(packing_s, sending_s), max(packing_s, sending_s)
 
     def _cost(self, place: int) -> float:
-        """Seconds for a byte of pages, as far as can be told."""
+        """Return the estimated seconds per uncompressed byte for a choice."""
         assert self._wire_s is not None
         if place == OFF:
             return self._wire_s
@@ -206,7 +224,7 @@ class Compression:
         return more_s + self._apart * less_s
 
     def _be_disappointed(self) -> None:
-        """Packing costs more than it should: so much of it does not overlap with sending."""
+        """Compression was slower than predicted: raise the estimate of non-overlap and back off."""
         assert self._wire_s is not None
         less_s, more_s = self._parts(self._choice, self._wire_s)
         if less_s > 0:
@@ -214,7 +232,7 @@ class Compression:
         self._rest_s = self._next_rest_s
         self._next_rest_s = min(self._next_rest_s * 2, REST_S_MAX)
 
-    # ---- what follows from it
+    # ---- Selection
 
     def _choose(self, took_s: float) -> None:
         if self._look_again(took_s):
@@ -225,7 +243,7 @@ class Compression:
             return
         costs = {place: self._cost(place) for place in (OFF, *self._paces)}
         if self._choice != OFF and (expected_s := costs[self._choice]) > 0:
-            # What is slower than expected with this level would be so with any other.
+            # Assume that the current level's slowdown would affect every other level too.
             worse = max(1.0, self._cost_now() / expected_s)
             costs = {place: cost_s * (worse if place else 1) for place, cost_s in costs.items()}
         best_s = min(costs.values())
@@ -237,7 +255,7 @@ class Compression:
             self._switch(best)
 
     def _is_no_use(self) -> bool:
-        """Packing these pages saves nothing at all, so that even a small price is too much."""
+        """Return whether compression saves nothing on these pages, so that any cost is too high."""
         pace = self._paces.get(self._choice)
         return pace is not None and pace.share > NO_USE
 
@@ -249,7 +267,7 @@ class Compression:
         self._unsure_s = 0.0
 
     def _look_again(self, took_s: float) -> bool:
-        """Whether it is time to send pages as they are, to see how fast the wire is by now."""
+        """Return whether it is time to send uncompressed pages to measure the network again."""
         if self._choice == OFF:
             return False
         self._unsure_s = self._unsure_s + took_s if self._window.is_starved else 0.0
@@ -260,19 +278,23 @@ class Compression:
         return True
 
     def _next_try(self) -> int:
-        """The place of the level that it would be best to know more of, OFF if there is none."""
+        """Return the choice that is most useful to probe next, or OFF if there is none."""
         if not self._paces:
             return min(FIRST_TRY, len(self._levels))
         at = self._choice or min(self._paces, key=self._cost_or_share)
         near = at - 1 if self._waits_for_packing(at) else at + 1
         if not 0 < near <= len(self._levels):
             near = OFF
-        if self._choice == OFF:  # what is known may have changed, and what is not is tried once
+        if (
+            self._choice == OFF
+        ):  # probe an unknown neighbour once, else refresh the best known level
             return at if near == OFF or near in self._paces else near
         return near
 
     def _waits_for_packing(self, place: int) -> bool:
-        """Whether a level that packs less would be faster, as far as can be told."""
+        """Return whether the stream would be CPU-bound at this choice, so that a lower level is
+        faster.
+        """
         pace = self._paces[place]
         return self._wire_s is not None and pace.s_per_byte > pace.share * self._busy_wire_s
 

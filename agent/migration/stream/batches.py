@@ -1,14 +1,14 @@
-"""What stands before the pages on a data stream: one header for a batch, never one for a page.
+"""Wire format of a page stream. Pages are sent in batches, with one header per batch.
 
     magic  version  kind  attempt  round  runs  payload  checksum  starts, counts  content
     4s     u16      u16   u64      u32    u32   u32      u64       runs x u32 each payload bytes
 
-Behind the content of a SUMMED or LIVE batch come checksums, u64 each, one for `PIECE_PAGES` pages.
-A LIVE batch is answered: with a u64 whose bits, lowest first, are its pieces that did not match.
+The content of a SUMMED or LIVE batch is followed by one u64 checksum per piece of `PIECE_PAGES`
+pages. The target replies to a LIVE batch with a u64 bitmask of the pieces that did not match,
+lowest bit first.
 
-All numbers are little-endian. Whoever reads this treats every byte as hostile: a batch either
-names pages inside the VM, ascending and each once, with a payload that fits their size, or it is
-refused.
+All numbers are little-endian. The decoder treats its input as untrusted: it rejects a batch unless
+the pages lie inside the VM, ascend without repetition and match the payload size.
 """
 
 import enum
@@ -23,21 +23,24 @@ import xxhash
 from agent.memory.page_runs import Runs, minus
 from protocol.errors import BadBatch
 from protocol.names import PAGE_BYTES, AttemptId
+from protocol.units import plural
 
 MAGIC = b"HVPG"
 VERSION = 5
 RUNS_MAX = 4096
 PAGES_MAX = 4096
 STAGED_PAGES_MAX = 256
-"""Pages of a batch that either side gathers in a buffer of its own, which fits in a cache."""
+"""Maximum pages in a batch that is copied through a staging buffer, which should fit in the CPU
+cache.
+"""
 PAYLOAD_BYTES_MAX = PAGES_MAX * PAGE_BYTES
 STAGED_BYTES_MAX = STAGED_PAGES_MAX * PAGE_BYTES
 PIECE_PAGES = 256
-"""Pages that share a checksum behind a SUMMED or LIVE batch, and come again together."""
+"""Pages per checksum in a SUMMED or LIVE batch. This is also the unit of retransmission."""
 
 UNANSWERED_MAX = 1
-"""So many LIVE batches may follow one whose answer the source has not acted on: what is under way
-meanwhile keeps the stream busy.
+"""How many LIVE batches may follow one whose reply is still unprocessed, to keep the stream
+busy.
 """
 
 _HEADER = struct.Struct("<4sHHQIIIQ")
@@ -51,36 +54,37 @@ ANSWER_BYTES = _ANSWER.size
 
 
 class Kind(enum.IntEnum):
-    """What a batch says about its pages."""
+    """The encoding of a batch's pages."""
 
     PAGES = 1
-    """Their bytes follow."""
+    """Raw page contents follow."""
 
     ZERO = 2
-    """They hold nothing but zeros; no bytes follow."""
+    """The pages are all zeros; no payload."""
 
     END = 3
-    """There are no more pages on this stream in this round."""
+    """End of the round on this stream."""
 
     ZSTD = 4
-    """Their bytes follow as one zstd frame."""
+    """The contents follow as one zstd frame."""
 
     DELTA = 5
-    """Those of their words follow that are not what was sent last."""
+    """Only the changes since the pages were last sent follow."""
 
     KEPT = 6
-    """The target has them in an image that it kept; no bytes follow."""
+    """The target has the pages in its cached image; no payload."""
 
     SUMMED = 7
-    """Their bytes follow, and then a checksum of each piece of them."""
+    """Raw contents follow, and then a checksum for each piece."""
 
     LIVE = 8
-    """The same while the guest writes. What it wrote between a sum and the way is not what was
-    summed up: the target answers with the pieces that do not match, and their pages come again.
+    """Like SUMMED, but the guest is running and may write between checksum and send.
+
+    The target replies with the pieces that do not match, and their pages are sent again.
     """
 
     LZ4 = 9
-    """Their bytes follow as one block of lz4."""
+    """The contents follow as one lz4 block."""
 
 
 _MOST_BYTES = {
@@ -91,22 +95,22 @@ _MOST_BYTES = {
     Kind.LZ4: STAGED_BYTES_MAX,
     Kind.DELTA: STAGED_BYTES_MAX,
 }
-"""Kinds with a payload, and how long it may be; it is not empty either."""
+"""The kinds that have a payload, with its maximum size. The payload must not be empty."""
 
 BARE = frozenset({Kind.PAGES, Kind.SUMMED, Kind.LIVE})
-"""Kinds whose payload is the pages' own bytes."""
+"""Kinds whose payload is the raw page contents."""
 
 SUMS_BEHIND = frozenset({Kind.SUMMED, Kind.LIVE})
 
 DECODED = frozenset({Kind.ZSTD, Kind.LZ4, Kind.DELTA, Kind.KEPT})
-"""Kinds whose pages the target makes itself, in a buffer of `STAGED_PAGES_MAX` pages."""
+"""Kinds that the target decodes in a staging buffer of `STAGED_PAGES_MAX` pages."""
 
 
 @dataclass(frozen=True, slots=True)
 class Header:
-    """The fixed part of a batch, checked in itself but not yet against any VM.
+    """The fixed part of a batch, validated but not yet checked against a VM's size.
 
-    `checksum` is that of the pages as the source read them, 0 where nobody took one.
+    `checksum` covers the pages as the source read them; 0 means no checksum.
     """
 
     kind: Kind
@@ -122,12 +126,12 @@ class Header:
 
 
 def checksum_of(content: npt.NDArray[np.uint64]) -> int:
-    """Of pages in one piece, for a header; never 0, which says that there is none."""
+    """Return the checksum of contiguous pages. It is never 0, which means no checksum."""
     return xxhash.xxh3_64_intdigest(content.data) or 1
 
 
 def encode_sums(sums: Sequence[int]) -> bytes:
-    """What stands behind the content of a SUMMED or LIVE batch."""
+    """Encode the checksum trailer of a SUMMED or LIVE batch."""
     return np.array(sums, _SUM).tobytes()
 
 
@@ -137,32 +141,39 @@ def decode_sums(data: bytes | bytearray | memoryview) -> list[int]:
 
 
 def sums_bytes(pages: int) -> int:
-    """How long that is, behind so many pages."""
+    """Return the size of the checksum trailer for a batch of `pages` pages."""
     return -(-pages // PIECE_PAGES) * _SUM.itemsize
 
 
 def encode_answer(doubted: Iterable[int]) -> bytes:
-    """What a target says to a LIVE batch: the numbers of the pieces that did not match."""
+    """Encode the reply to a LIVE batch from the indexes of the mismatched pieces."""
     return _ANSWER.pack(sum(1 << number for number in doubted))
 
 
 def decode_answer(data: bytes | bytearray | memoryview, pages: int) -> list[int]:
-    """BadBatch if it names a piece that a batch of so many pages does not have."""
+    """Return the mismatched pieces.
+
+    Raises `BadBatch` if one lies outside a batch of `pages` pages.
+    """
     (bits,) = _ANSWER.unpack(data)
     if bits >> -(-pages // PIECE_PAGES):
-        raise BadBatch(f"an answer names pieces that a batch of {pages} pages does not have")
+        raise BadBatch(
+            f"the reply names pieces beyond the end of a batch of {plural(pages, 'page')}"
+        )
     return [number for number in range(bits.bit_length()) if bits >> number & 1]
 
 
 def to_send_again(piece: Runs, written: Runs) -> Runs:
-    """Of a piece that did not match: what the guest wrote since its sum is left for the next round,
-    its neighbours come again. BadBatch where nobody wrote: then it was changed on its way.
+    """Return the pages of a mismatched piece that must be resent now.
+
+    Pages that the guest wrote since the checksum are left for the next round. Raises `BadBatch` if
+    it wrote none, because then the data was corrupted in transit.
     """
     again = minus(piece, written)
     if again.pages == piece.pages:
         raise BadBatch(
-            f"{piece.pages} pages from page {int(piece.starts[0])} on did not arrive as they were "
-            "sent, and nobody wrote them: their checksum is another"
+            f"checksum mismatch in {plural(piece.pages, 'page')} starting at page "
+            f"{int(piece.starts[0])}, which the guest did not write: corrupted in transit"
         )
     return again
 
@@ -176,10 +187,10 @@ def encode(
     payload_bytes: int = 0,
     checksum: int = 0,
 ) -> bytes:
-    """The bytes that go before the content of one batch; that of PAGES is as long as they are."""
+    """Encode a batch's header and run list. For raw kinds the payload size follows from `runs`."""
     pages = runs.pages
-    assert pages <= PAGES_MAX, "the sender must split what it sends"
-    assert (pages == 0) == (kind is Kind.END), "only the end of a round has no pages"
+    assert pages <= PAGES_MAX, "the batch has too many pages"
+    assert (pages == 0) == (kind is Kind.END), "only an END batch has no pages"
     if kind in BARE:
         payload_bytes = pages * PAGE_BYTES
     header = _HEADER.pack(
@@ -191,56 +202,70 @@ def encode(
 
 
 def decode_header(data: bytes | bytearray | memoryview) -> Header:
-    """Read the fixed part, or raise BadBatch before anything is allocated for the rest."""
+    """Decode and validate a header. Raises `BadBatch` before anything is allocated for the body."""
     if len(data) != HEADER_BYTES:
-        raise BadBatch(f"a header has {HEADER_BYTES} bytes, this one {len(data)}")
+        raise BadBatch(f"invalid batch header: expected {HEADER_BYTES} bytes, got {len(data)}")
     magic, version, kind_no, attempt, round_no, runs, payload_bytes, checksum = _HEADER.unpack(data)
     if magic != MAGIC:
-        raise BadBatch(f"a batch begins with {MAGIC!r}, this one with {magic!r}")
+        raise BadBatch(f"invalid batch magic {magic!r}: expected {MAGIC!r}")
     if version != VERSION:
-        raise BadBatch(f"batches of version {version} are not spoken here, only {VERSION}")
+        raise BadBatch(f"unsupported batch version {version}: expected {VERSION}")
     try:
         kind = Kind(kind_no)
     except ValueError:
-        raise BadBatch(f"there is no kind {kind_no} of batch") from None
+        raise BadBatch(f"unknown batch kind {kind_no}") from None
     if runs > RUNS_MAX or (runs == 0) != (kind is Kind.END):
-        raise BadBatch(f"{runs} runs in a batch of kind {kind.name}, allowed are 1 to {RUNS_MAX}")
+        raise BadBatch(
+            f"invalid run count {runs} in a batch of kind {kind.name}: expected 1 to {RUNS_MAX}, "
+            "or 0 for END"
+        )
     most = _MOST_BYTES.get(kind, 0)
     if payload_bytes > most or (payload_bytes == 0) != (most == 0):
-        raise BadBatch(f"a payload of {payload_bytes} bytes in a batch of kind {kind.name}")
+        raise BadBatch(f"invalid payload size {payload_bytes} in a batch of kind {kind.name}")
     if checksum and kind in (Kind.ZERO, Kind.END, *SUMS_BEHIND):
-        raise BadBatch(f"a batch of kind {kind.name} has no checksum in its header")
+        raise BadBatch(f"a batch of kind {kind.name} must not have a checksum in its header")
     if not checksum and kind is Kind.KEPT:
-        raise BadBatch("kept pages without a checksum, which alone says that they are the same")
+        raise BadBatch("a batch of kind KEPT needs a checksum to verify the cached pages")
     return Header(kind, AttemptId(attempt), round_no, runs, payload_bytes, checksum)
 
 
 def decode_runs(header: Header, data: bytes | bytearray | memoryview, vm_pages: int) -> Runs:
-    """The batch's pages, every one of them inside a VM of `vm_pages` pages, or BadBatch."""
+    """Decode a batch's run list.
+
+    Raises `BadBatch` unless it is valid for a VM of `vm_pages` pages.
+    """
     if len(data) != header.runs_bytes:
-        raise BadBatch(f"{header.runs} runs take {header.runs_bytes} bytes, these {len(data)}")
-    # 64 bits: two numbers of the wire cannot overflow when they are added.
+        raise BadBatch(
+            f"invalid run list: expected {header.runs_bytes} bytes for "
+            f"{plural(header.runs, 'run')}, got {len(data)}"
+        )
+    # Widen to 64 bits so that start + count cannot overflow.
     numbers = np.frombuffer(data, dtype=_NUMBER).astype(np.int64)
     runs = Runs(numbers[: header.runs], numbers[header.runs :])
     if header.runs == 0:
         return runs
     if int(runs.counts.min()) == 0:
-        raise BadBatch("a run without pages")
+        raise BadBatch("empty run in a batch")
     if header.runs > 1 and bool((runs.starts[1:] < runs.ends[:-1]).any()):
-        raise BadBatch("runs that overlap or do not ascend")
+        raise BadBatch("runs overlap or are not in ascending order")
     end, pages = int(runs.starts[-1]) + int(runs.counts[-1]), runs.pages
     if end > vm_pages:
-        raise BadBatch(f"a run ends at page {end}, the VM has {vm_pages}")
+        raise BadBatch(f"a run ends at page {end}, but the VM has {plural(vm_pages, 'page')}")
     if pages > PAGES_MAX:
-        raise BadBatch(f"{pages} pages in one batch, allowed are {PAGES_MAX}")
+        raise BadBatch(f"{pages} pages in one batch; the limit is {PAGES_MAX}")
     if header.kind in BARE and pages * PAGE_BYTES != header.payload_bytes:
-        raise BadBatch(f"{pages} pages do not take {header.payload_bytes} bytes")
+        raise BadBatch(
+            f"payload size {header.payload_bytes} does not match {plural(pages, 'page')}"
+        )
     if header.kind in DECODED:
         if pages > STAGED_PAGES_MAX:
             raise BadBatch(
-                f"{pages} pages in a batch of kind {header.kind.name}, "
-                f"allowed are {STAGED_PAGES_MAX}"
+                f"{pages} pages in a batch of kind {header.kind.name}; the limit is "
+                f"{STAGED_PAGES_MAX}"
             )
         if header.payload_bytes > pages * PAGE_BYTES:
-            raise BadBatch(f"{header.payload_bytes} bytes are more than {pages} pages take")
+            raise BadBatch(
+                f"payload size {header.payload_bytes} exceeds the raw size of "
+                f"{plural(pages, 'page')}"
+            )
     return runs

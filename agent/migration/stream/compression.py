@@ -1,5 +1,5 @@
-"""Pages as one zstd frame or one block of lz4, and back: how a batch travels where the wire is
-slower than packing.
+"""Compression of a batch as one zstd frame or lz4 block, for networks slower than the
+compressor.
 """
 
 import functools
@@ -13,29 +13,35 @@ from agent.migration.stream.batches import STAGED_BYTES_MAX
 from protocol.errors import BadBatch
 from protocol.migration_options import ZSTD_LEVELS
 from protocol.names import PAGE_BYTES
+from protocol.units import plural
 
 WORTH_IT = 0.97
-"""A frame that is not smaller than this share of its pages is not sent: they are."""
+"""Pages are sent raw unless they compress to less than this fraction of their size."""
 
 LZ4 = 0
-"""The level below those of zstd: both ends take two thirds of the time, and half as much again is
-left.
+"""The pseudo-level for lz4.
+
+Compared with zstd it takes two thirds of the time on both sides, and its output is 1.5 times as
+large.
 """
 
 _HASH_LOG_MAX, _CHAIN_LOG_MAX = 17, 16
-"""The tables of level 3. Those of level 9 take 10 MiB in each thread and save 2 % of a batch."""
+"""The table sizes of level 3.
+
+Those of level 9 need 10 MiB per thread and save only 2 % of a batch.
+"""
 
 _WINDOW_BYTES_MAX = 16 * 1024 * 1024
 
 
 class Packer:
-    """Packs batches, for one thread at a time; it has the tables of one level, the last."""
+    """Compresses batches. Not thread-safe. It keeps only the context of the last level used."""
 
     def __init__(self) -> None:
         self._compressor = functools.lru_cache(maxsize=1)(_compressor_of)
 
     def pack(self, content: NDArray[np.uint64], level: int) -> bytes | None:
-        """All these pages in one piece, or None if it would save next to nothing."""
+        """Compress the pages, or return None if that would save almost nothing."""
         raw = content.reshape(-1).data
         packed: bytes
         if level == LZ4:
@@ -46,7 +52,7 @@ class Packer:
 
 
 def _compressor_of(level: int) -> zstandard.ZstdCompressor:
-    assert level in ZSTD_LEVELS, "a level that nobody has"
+    assert level in ZSTD_LEVELS, "invalid zstd level"
     usual = zstandard.ZstdCompressionParameters.from_level(level, source_size=STAGED_BYTES_MAX)
     modest = zstandard.ZstdCompressionParameters.from_level(
         level,
@@ -60,41 +66,44 @@ def _compressor_of(level: int) -> zstandard.ZstdCompressor:
 
 
 class Unpacker:
-    """Unpacks the batches of one stream, none of which it trusts; one thread at a time."""
+    """Decompresses the untrusted zstd batches of one stream. Not thread-safe."""
 
     def __init__(self) -> None:
-        # A frame says how much must be remembered to read it, and that much would be allocated.
+        # Cap the window: a frame declares its own window size, and that much would be allocated.
         self._decompressor = zstandard.ZstdDecompressor(max_window_size=_WINDOW_BYTES_MAX)
 
     def unpack(self, payload: memoryview, pages: int) -> NDArray[np.uint64]:
-        """So many pages, read-only, from exactly one frame of exactly their bytes; `BadBatch`."""
+        """Return `pages` read-only pages from exactly one frame of that size, or raise
+        `BadBatch`.
+        """
         try:
             told = zstandard.get_frame_parameters(payload)
-            # Asked first, since so many bytes are allocated before the first one is unpacked.
+            # Check this first: the declared size is allocated before decompression starts.
             if told.content_size != pages * PAGE_BYTES:
                 raise BadBatch(
-                    f"a frame of {told.content_size} bytes for {pages} pages of {PAGE_BYTES}"
+                    f"zstd frame of {told.content_size} bytes does not match "
+                    f"{plural(pages, 'page')} of {PAGE_BYTES} bytes"
                 )
             if told.dict_id:
-                raise BadBatch(f"a frame that needs dictionary {told.dict_id}; none is known")
+                raise BadBatch(f"zstd frame needs unknown dictionary {told.dict_id}")
             content = self._decompressor.decompress(
                 payload, max_output_size=pages * PAGE_BYTES, allow_extra_data=False
             )
         except zstandard.ZstdError as error:
-            raise BadBatch(f"a batch that cannot be unpacked: {error}") from None
+            raise BadBatch(f"cannot decompress the zstd frame: {error}") from None
         return _as_pages(content, pages)
 
 
 def unpack_block(payload: memoryview, pages: int) -> NDArray[np.uint64]:
-    """So many pages, read-only, from one block of lz4 with exactly their bytes; `BadBatch`."""
+    """Return `pages` read-only pages from one lz4 block of that size, or raise `BadBatch`."""
     try:
         content = lz4.block.decompress(payload, uncompressed_size=pages * PAGE_BYTES)
     except lz4.block.LZ4BlockError as error:
-        raise BadBatch(f"a block that cannot be unpacked: {error}") from None
+        raise BadBatch(f"cannot decompress the lz4 block: {error}") from None
     return _as_pages(content, pages)
 
 
 def _as_pages(content: bytes, pages: int) -> NDArray[np.uint64]:
     if len(content) != pages * PAGE_BYTES:
-        raise BadBatch(f"{len(content)} bytes were packed for {pages} pages")
+        raise BadBatch(f"decompressed size {len(content)} does not match {plural(pages, 'page')}")
     return np.frombuffer(content, dtype=np.uint64).reshape(pages, -1)

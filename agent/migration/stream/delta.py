@@ -1,11 +1,11 @@
-"""Pages as what changed in them since they were last sent.
+"""Delta encoding of pages against the copy that was last sent.
 
-    counts    places    masks    bytes
-    u16 each  u16 each  u8 each  as many as the masks have bits
+    counts    offsets   masks    bytes
+    u16 each  u16 each  u8 each  one for each bit set in the masks
 
-`counts` says for each page how many of its 512 words changed, `places` which ones, and a word's
-mask which of its 8 bytes, the lowest first. All numbers are little-endian, as on every machine
-that this runs on.
+`counts` gives the number of changed 64-bit words (of 512) in each page, and `offsets` their
+indexes. A word's mask gives its changed bytes, lowest first. All numbers are little-endian, like
+every supported machine.
 """
 
 from dataclasses import dataclass
@@ -15,23 +15,24 @@ from numpy.typing import NDArray
 
 from protocol.errors import BadBatch
 from protocol.names import PAGE_BYTES
+from protocol.units import plural
 
 PAGE_WORDS = PAGE_BYTES // 8
 _COUNT = np.dtype("<u2")
 _WORD_BYTES = _COUNT.itemsize + 1
-"""What a changed word costs beside its bytes: its place and its mask."""
+"""Overhead per changed word: its offset and its mask."""
 
 _PAGE_SHIFT = PAGE_WORDS.bit_length() - 1
 _PLACE = PAGE_WORDS - 1
 _BITS = np.unpackbits(np.arange(256, dtype=np.uint8)[:, np.newaxis], axis=1).sum(
     axis=1, dtype=np.uint8
 )
-"""How many bits each mask has."""
+"""Population count of each mask value."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Delta:
-    """`which`: where the pages that travel so are, ascending; the others changed too much."""
+    """An encoded delta. `indexes`: the encoded pages, ascending; the others changed too much."""
 
     which: NDArray[np.intp]
     payload: bytes
@@ -40,10 +41,10 @@ class Delta:
 def difference(
     old: NDArray[np.uint64], new: NDArray[np.uint64], page_bytes_max: int = PAGE_BYTES // 2
 ) -> Delta:
-    """What turns `old` into `new`, of those pages where it takes no more than `page_bytes_max`."""
+    """Encode the changes from `old` to `new` for the pages whose delta fits in `page_bytes_max`."""
     differs = old != new
     words = np.count_nonzero(differs, axis=1)
-    # A word takes at least one byte of its own: pages that cannot do are not looked at closely.
+    # Each changed word has at least one changed byte, which rules out some pages cheaply.
     some = np.flatnonzero(words * (_WORD_BYTES + 1) + _COUNT.itemsize <= page_bytes_max)
     if len(some) < len(new):
         differs, words = differs[some], words[some]
@@ -72,10 +73,13 @@ def difference(
 
 
 def apply(payload: memoryview, pages: NDArray[np.uint64]) -> None:
-    """Turn the old `pages` into the new ones in place; `BadBatch` leaves them as they were."""
+    """Apply a delta to `pages` in place.
+
+    Raises `BadBatch` and leaves them unchanged if it is invalid.
+    """
     counts = np.frombuffer(_head(payload, len(pages) * _COUNT.itemsize), dtype=_COUNT)
     if len(counts) and int(counts.max()) > PAGE_WORDS:
-        raise BadBatch(f"{int(counts.max())} changed words in a page of {PAGE_WORDS}")
+        raise BadBatch(f"delta has {int(counts.max())} changed words in a page of {PAGE_WORDS}")
     changed_words = int(counts.sum(dtype=np.int64))
     rest = payload[counts.nbytes :]
     places = np.frombuffer(_head(rest, changed_words * _COUNT.itemsize), dtype=_COUNT)
@@ -84,17 +88,19 @@ def apply(payload: memoryview, pages: NDArray[np.uint64]) -> None:
     rest = rest[masks.nbytes :]
     if changed_words == 0:
         if len(rest):
-            raise BadBatch(f"{len(rest)} bytes behind the changes of a batch")
+            raise BadBatch(f"{plural(len(rest), 'trailing byte')} after the delta")
         return
     if int(places.max()) >= PAGE_WORDS:
-        raise BadBatch(f"a change of word {int(places.max())} in a page of {PAGE_WORDS}")
+        raise BadBatch(f"delta changes word {int(places.max())} in a page of {PAGE_WORDS}")
     flat = np.repeat(np.arange(len(pages)) * PAGE_WORDS, counts) + places
     if bool((flat[1:] <= flat[:-1]).any()):
-        raise BadBatch("changed words of a page that do not ascend")
+        raise BadBatch("delta word offsets are not in ascending order")
     if int(masks.min()) == 0:
-        raise BadBatch("a changed word without a changed byte")
+        raise BadBatch("delta has a changed word with an empty mask")
     if (wanted := int(_BITS[masks].sum(dtype=np.int64))) != len(rest):
-        raise BadBatch(f"changes of {wanted} bytes, and {len(rest)} follow")
+        raise BadBatch(
+            f"delta masks describe {plural(wanted, 'byte')}, but the payload has {len(rest)}"
+        )
     changed = np.flatnonzero(np.unpackbits(masks, bitorder="little"))
     flat_pages = pages.reshape(-1)
     words = flat_pages[flat]
@@ -104,5 +110,5 @@ def apply(payload: memoryview, pages: NDArray[np.uint64]) -> None:
 
 def _head(data: memoryview, size_bytes: int) -> memoryview:
     if len(data) < size_bytes:
-        raise BadBatch(f"a list of changes ends {size_bytes - len(data)} bytes early")
+        raise BadBatch(f"delta is truncated by {plural(size_bytes - len(data), 'byte')}")
     return data[:size_bytes]

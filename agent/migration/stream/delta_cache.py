@@ -1,7 +1,8 @@
-"""What the target has, as far as the source remembers it: the pages as they were last sent.
+"""The source's cache of pages as they were last sent, for delta encoding (like QEMU's XBZRLE
+cache).
 
-Everything is arrays, made once and counted against the budget: what is remembered of a page costs
-its own bytes and a few more, and each page of the VM a number.
+All storage is in preallocated arrays that count against the budget: each cached page costs its size
+plus 12 bytes, and each page of the VM costs 4 bytes of index.
 """
 
 import numpy as np
@@ -14,24 +15,26 @@ _SLOT_BYTES = PAGE_BYTES + 8 + 4
 _INDEX_BYTES = 4
 _LOOK_AT = 4096
 _COLD = -1
-"""When pages of round 0 were used: it sends all, so being sent in it says nothing of a page."""
+"""The last-use stamp for round 0.
+
+That round sends every page, so it says nothing about which are hot.
+"""
 
 _FREE = -1000
 
 
 class SentPages:
-    """Copies of pages, as many as `budget_bytes` hold; one thread at a time.
+    """Copies of as many pages as fit in `budget_bytes`. Not thread-safe.
 
-    A guest writes the same pages round after round, so a page that was sent in this round or the
-    one before keeps its place, and new ones take the places of those that were not. With more such
-    pages than places some stay for good and the others never come in: replacing the oldest would
-    throw out each page just before it is sent again.
+    A guest writes the same pages round after round, so only pages that were sent in neither this
+    round nor the previous one are evicted. If the working set exceeds the cache, some pages stay
+    cached and the rest never enter. LRU would evict each page just before it is sent again.
     """
 
     def __init__(self, vm_pages: int, budget_bytes: int) -> None:
         left = budget_bytes - vm_pages * _INDEX_BYTES
         self.capacity = max(0, min(vm_pages, left // _SLOT_BYTES))
-        # Not touched here: what was never filled takes no memory from the machine.
+        # Left uninitialised, so that unused slots take no physical memory.
         self._content: NDArray[np.uint64] = np.empty((self.capacity, PAGE_BYTES // 8), np.uint64)
         self._page = np.full(self.capacity, -1, np.int64)
         self._used_in = np.full(self.capacity, _FREE, np.int32)
@@ -41,25 +44,27 @@ class SentPages:
 
     @property
     def memory_bytes(self) -> int:
-        """The most that this takes, all its arrays together."""
+        """The maximum memory use of all arrays together."""
         arrays = (self._content, self._page, self._used_in, self._slot)
         return sum(array.nbytes for array in arrays)
 
     def find(self, numbers: Pages) -> NDArray[np.intp]:
-        """Which of these pages are remembered, as positions."""
+        """Return the indexes into `numbers` of the pages that are cached."""
         if not self.capacity:
             return np.empty(0, np.intp)
         return np.flatnonzero(self._slot[numbers] >= 0)
 
     def copies(self, numbers: Pages) -> NDArray[np.uint64]:
-        """These pages, all of which are remembered."""
+        """Return the cached copies of these pages, all of which must be cached."""
         slots = self._slot[numbers]
-        assert not len(slots) or int(slots.min()) >= 0, "a page that is not remembered"
+        assert not len(slots) or int(slots.min()) >= 0, "a page is not cached"
         copies: NDArray[np.uint64] = self._content[slots]
         return copies
 
     def remember(self, numbers: Pages, content: NDArray[np.uint64], round_no: int) -> None:
-        """These pages, ascending, are being sent with this content."""
+        """Cache the content that is being sent for these pages, which must be in ascending
+        order.
+        """
         if not self.capacity:
             return
         used_in = round_no if round_no else _COLD
@@ -80,7 +85,7 @@ class SentPages:
         self._used_in[places] = used_in
 
     def forget(self, numbers: Pages) -> None:
-        """The target has something else in these pages now."""
+        """Drop these pages, because the target's copy no longer matches the cached one."""
         if not self.capacity:
             return
         slots = self._slot[numbers]
@@ -90,7 +95,9 @@ class SentPages:
         self._used_in[slots] = _FREE
 
     def _places(self, wanted: int, round_no: int) -> NDArray[np.intp]:
-        """Up to so many places whose pages were sent neither in this round nor in the last."""
+        """Return up to `wanted` slots whose pages were sent in neither this round nor the previous
+        one.
+        """
         found = []
         left = self.capacity if self._is_full_in != round_no else 0
         while wanted and left:
@@ -103,5 +110,5 @@ class SentPages:
             left -= seen
             wanted -= len(places)
         if wanted:
-            self._is_full_in = round_no  # not to be looked for again and again
+            self._is_full_in = round_no  # do not search again in this round
         return np.concatenate(found) if found else np.empty(0, np.intp)

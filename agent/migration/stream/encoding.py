@@ -1,7 +1,7 @@
-"""The seam between page streams and whatever makes pages smaller on their way.
+"""The interface between page streams and their encoders and decoders.
 
-A stream gathers a batch into one piece of memory and asks its encoder how those pages shall travel;
-at the other end a decoder makes such a piece again. Neither ever sees a socket or a VM's memory.
+A stream copies a batch into a contiguous buffer and asks its encoder how to send it. The decoder on
+the other side rebuilds that buffer. Neither of them touches a socket or a VM's memory.
 """
 
 from collections.abc import Sequence
@@ -16,7 +16,7 @@ from agent.migration.stream.batches import Kind
 
 
 def pages_at(content: Content, which: NDArray[np.intp]) -> Content:
-    """Those at these ascending positions; no copy is made of neighbours."""
+    """Return the pages at these ascending indexes, without copying if they are contiguous."""
     if len(which) and which[-1] - which[0] == len(which) - 1:
         return content[which[0] : which[-1] + 1]
     return content[which]
@@ -24,10 +24,10 @@ def pages_at(content: Content, which: NDArray[np.intp]) -> Content:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Packed:
-    """The pages at `which` positions of a gathered batch, ascending, travel as `kind`.
+    """The pages of a batch at the ascending `indexes`, encoded as `kind`.
 
-    `payload`: what travels for ZSTD, LZ4 and DELTA, shorter than the pages; PAGES and KEPT have
-    none of their own.
+    `payload` is the encoded data for ZSTD, LZ4 and DELTA, and is shorter than the pages. It is
+    empty for PAGES and KEPT.
     """
 
     kind: Kind
@@ -36,36 +36,42 @@ class Packed:
 
 
 class Encoder(Protocol):
-    """One for each stream, used by its thread only; a page always comes to the same one."""
+    """The encoder of one stream, used only by its thread.
+
+    A page always goes to the same encoder.
+    """
 
     @property
     def wants(self) -> bool:
-        """Asked before each batch: False has it sent as it is, and saves gathering it."""
+        """Whether to encode the next batch. If False it is sent raw, which saves a copy."""
 
     def begin(self, round_no: int) -> None:
-        """A round begins on this stream."""
+        """Start a round on this stream."""
 
     def encode(self, numbers: Pages, content: Content) -> Sequence[Packed]:
-        """How these pages shall travel: every position once. `content` is good until this returns.
+        """Encode the pages, covering every index once. `content` is valid only during the call.
 
-        What it returns is sent, or the attempt is over, so it may remember it as sent.
+        The encoder may treat the result as sent: either it is, or the attempt ends.
         """
 
     def zeroed(self, numbers: Pages) -> None:
-        """These pages travel as zero pages, so zeros are what the target has of them."""
+        """Note that these pages were sent as zero pages."""
 
     def passed(self, numbers: Pages) -> None:
-        """These pages travel as they are, unseen, since nobody wanted them."""
+        """Note that these pages were sent raw, bypassing the encoder."""
 
     def sent(self, wire_bytes: int, seconds: float) -> None:
-        """What the last batch took on the wire, with the waiting for its turn, however it went."""
+        """Record the last batch's size and send time, including rate limiting, whatever its
+        encoding.
+        """
 
 
 class Decoder(Protocol):
-    """One for each stream, used by its thread only."""
+    """The decoder of one stream, used only by its thread."""
 
     def decode(self, kind: Kind, numbers: Pages, payload: memoryview, room: Content) -> Content:
-        """The pages' bytes, in `room` or elsewhere; BadBatch, also for a kind that is not done.
+        """Return the decoded pages, in `buffer` or elsewhere. `payload` is untrusted.
 
-        For DELTA `room` holds what the target has of these pages now. `payload` is hostile.
+        For DELTA, `buffer` holds the target's current copy of the pages. Raises `BadBatch` for
+        invalid data or an unsupported kind.
         """

@@ -1,0 +1,1 @@
+"""Loading of policy plug-ins from files and installed packages; see `loader`."""

@@ -1,6 +1,4 @@
-"""Policies of one's own: found in Python files that the node is told of, and in installed packages
-that offer some.
-"""
+"""Loading of custom policies from Python files and from the entry points of installed packages."""
 
 import inspect
 import sys
@@ -20,8 +18,10 @@ ENTRY_POINTS = "hvlab.policies"
 
 
 def with_plug_ins(files: Sequence[Path]) -> Shelf:
-    """All that this node has. A file that was named must be right, or `Refused` says what is wrong
-    with it; a package that cannot be used is passed over, until somebody asks for its policy.
+    """Return the built-in policies plus all plug-ins.
+
+    Raises `Refused` for an invalid file. A broken package is skipped and only causes an error when
+    its policy is requested.
     """
     kinds: list[type[Policy]] = []
     broken: dict[str, str] = {}
@@ -41,17 +41,17 @@ def with_plug_ins(files: Sequence[Path]) -> Shelf:
 
 
 def policies_in(path: Path) -> list[type[Policy]]:
-    """The policies that a file defines."""
+    """Execute a Python file and return the policies that it defines."""
     module = ModuleType(f"policies_of_{path.stem}")
     module.__file__ = str(path)
     try:
         code = compile(path.read_bytes(), str(path), "exec")
-        # Before it runs: its dataclasses look themselves up there.
+        # Register the module first: dataclasses look it up in sys.modules.
         sys.modules[module.__name__] = module
         exec(code, module.__dict__)
     except OSError as error:
         raise Refused(f"Policy file {path} cannot be read: {error.strerror}.") from error
-    except (Exception, SystemExit) as error:  # somebody else's program may raise anything
+    except (Exception, SystemExit) as error:  # plug-ins can raise anything
         raise Refused(f"Policy file {path} cannot be used: {_said(error)}.") from error
     found = [
         kind
@@ -60,15 +60,17 @@ def policies_in(path: Path) -> list[type[Policy]]:
     ]
     if not found:
         raise Refused(
-            f"Policy file {path} defines no policy: a class that derives from"
-            " agent.policies.Policy and has a name and a decide method."
+            f"Policy file {path} defines no policy: expected a subclass of agent.policies.Policy "
+            "with a name and a decide method."
         )
     return found
 
 
 def _offered() -> "Iterable[EntryPoint]":
-    """What installed packages offer. The library that knows takes twice as long to import as an
-    agent to start, so it is asked only where a package speaks of policies at all.
+    """Return the policy entry points of installed packages.
+
+    Importing `importlib.metadata` takes twice as long as starting an agent, so it is imported only
+    if some package declares the group.
     """
     wanted = f"[{ENTRY_POINTS}]".encode()
     for folder in sys.path:
@@ -83,10 +85,10 @@ def _offered() -> "Iterable[EntryPoint]":
 def _loaded(point: "EntryPoint") -> type[Policy]:
     try:
         kind = point.load()
-    except (Exception, SystemExit) as error:  # somebody else's program may raise anything
+    except (Exception, SystemExit) as error:  # plug-ins can raise anything
         raise Refused(f"{point.value} cannot be loaded: {_said(error)}.") from error
     if not _is_policy(kind):
-        raise Refused(f"{point.value} is no class that derives from agent.policies.Policy.")
+        raise Refused(f"{point.value} is not a subclass of agent.policies.Policy.")
     found: type[Policy] = kind
     return found
 
@@ -99,21 +101,21 @@ def _check(kind: type[Policy], others: Iterable[type[Policy]], where: str) -> No
     name = getattr(kind, "name", None)
     if not isinstance(name, str) or "." not in name or set(name) & set(":,= "):
         raise Refused(
-            f"{where}: the name of {kind.__name__} is {name!r}; it must have a dot in it, as in"
-            " 'lab.mine', and neither colon, comma, equals sign nor blank."
+            f"{where}: the name of {kind.__name__} is {name!r}; it must contain a dot, as in "
+            "'lab.mine', and no colon, comma, equals sign or space."
         )
     if name in {other.name for other in others}:
-        raise Refused(f"{where}: there is a policy {name!r} already; choose another name.")
+        raise Refused(f"{where}: a policy named {name!r} already exists; choose another name.")
     try:
         kind()
-    except Exception as error:  # somebody else's program may raise anything
+    except Exception as error:  # plug-ins can raise anything
         raise Refused(
-            f"{where}: {kind.__name__} cannot be made without numbers: {_said(error)}."
+            f"{where}: {kind.__name__} cannot be created with default parameters: {_said(error)}."
         ) from error
 
 
 def _said(error: BaseException) -> str:
-    """In one line, with the line of the file where Python knows it."""
+    """Describe the error in one line, with the line number if it is known."""
     if isinstance(error, SyntaxError):
         return f"line {error.lineno}: {error.msg}"
     text = " ".join(str(error).split()).rstrip(".")

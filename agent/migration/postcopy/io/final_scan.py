@@ -1,4 +1,4 @@
-"""The last look of a post-copy at the source: what the guest wrote after it was named."""
+"""The source's final dirty scan in a post-copy, which finds the late pages."""
 
 from dataclasses import dataclass
 
@@ -10,7 +10,10 @@ from protocol.names import VmSpec
 
 @dataclass(frozen=True, slots=True)
 class LastLook:
-    """What it takes. `named`: what the target was told that it will lack."""
+    """The inputs of the scan.
+
+    `discarded`: the pages that the target was already told to discard.
+    """
 
     round: int
     dirty: DirtyPages
@@ -19,6 +22,6 @@ class LastLook:
     most_pages: int
 
     def late(self) -> LatePages:
-        """Blocks: call it in a thread, the guest paused."""
+        """Scan the paused guest's memory. Blocks, so call it in a thread."""
         unsent = self.dirty.begin(self.round, is_last=True)
         return late_of(unsent, self.named, self.spec, self.most_pages)

@@ -1,8 +1,8 @@
-"""The source's end of a pull: which pages travel over one connection after the other, in a thread.
+"""The source's post-copy page server, which runs in a thread.
 
-What the guest wrote last travels before all else, since the target waits for it; then what the
-guest there stands before, and the rest in the order of memory from there on. Nothing here can
-change a page: the guest is paused, and after the commit it is ended.
+Late pages go first, because the guest cannot resume without them. Then come the pages that the
+guest faults on, and the rest in address order from there. The memory cannot change: the guest is
+paused, and stopped after the commit.
 """
 
 import contextlib
@@ -35,22 +35,23 @@ from protocol.messages import (
 from protocol.names import PAGE_BYTES, AttemptId
 
 PUSH_PAGES = 128
-"""Pages of one batch: what the guest may have to wait for at most before its own comes."""
+"""Pages per background batch, which bounds how long a faulted page waits."""
 
 _LOOK_MS = 200
 
 
 class Ending(enum.Enum):
-    """How a connection ended."""
+    """Why a connection ended."""
 
     COMPLETE = "the target has all pages"
-    OVER = "the target will not ask any more"
-    BROKEN = "it broke"
+    OVER = "the transfer was aborted"
+    BROKEN = "the connection broke"
 
 
 class PageServer:
-    """Answers one target, on one connection after the other; in a thread. Another may have late
-    pages for it, which are sent before the target asks for anything.
+    """Serves one target over successive connections.
+
+    Another thread may call `send_late_pages`. Those pages are sent before the target requests any.
     """
 
     def __init__(
@@ -71,21 +72,23 @@ class PageServer:
         self._late: wire.LatePages | None = None
 
     def send_late(self, look: LastLook) -> Runs:
-        """At once, and on each later connection first of all; in a thread. Returns all that the
-        target will lack. Raises OSError if the guest's writes cannot be found any more.
+        """Run the final scan and send the late pages, now and first on each later connection.
+        Blocks.
+
+        Return all pages that the target will be missing. Raises `OSError` if dirty tracking fails.
         """
         late = look.late()
         with self._turn:
             self._late = late
             if self._sock is not None:
-                with contextlib.suppress(OSError):  # who serves on it notices, and connects again
+                with contextlib.suppress(OSError):  # the serving thread notices and reconnects
                     self._say_late(self._sock, late)
         return union(look.named, late.absent)
 
     def serve(
         self, sock: socket.socket, stop: threading.Event, rate_bytes_per_s: int = 0
     ) -> tuple[Ending, str]:
-        """Until the connection has ended; `stop` and a shutdown end it, too."""
+        """Serve until the connection ends, `stop` is set or the socket is shut down."""
         self._order.begin_anew()
         self._order.push_pages = batch_pages(rate_bytes_per_s, PAGE_BYTES, PUSH_PAGES)
         self._bucket = TokenBucket(rate_bytes_per_s, time.monotonic())
@@ -114,15 +117,19 @@ class PageServer:
                         if (ending := self._hear(message)) is not None:
                             return ending
                 elif self._began_s is None and self._is_unwanted():
-                    return Ending.OVER, "the VM is gone from the source."
+                    return Ending.OVER, "the VM no longer exists on the source."
                 self._send_next(sock)
         except (OSError, ClusterError) as error:
-            broke = f"the connection for missing pages broke: {error}."
+            broke = f"the post-copy connection broke: {error}."
             return self._last_word(sock, reader) or (Ending.BROKEN, broke)
-        return Ending.OVER, "the source has ended it."
+        return Ending.OVER, "the source ended the transfer."
 
     def _last_word(self, sock: socket.socket, reader: FrameReader) -> tuple[Ending, str] | None:
-        """A target that gives up says so and is gone: who sends to it notices the second first."""
+        """Look for the target's final message after an error.
+
+        A target that aborts sends a message and disconnects, and a sender sees the disconnect
+        first.
+        """
         with contextlib.suppress(OSError, ClusterError):
             while data := sock.recv(64 * 1024, socket.MSG_DONTWAIT):
                 for message in reader.feed(data):
@@ -146,7 +153,7 @@ class PageServer:
             p99_wait_s=p99_wait_s,
         )
 
-    # ---- what is asked for
+    # ---- Requests
 
     def _hear(self, message: Message) -> tuple[Ending, str] | None:
         match message:
@@ -160,12 +167,14 @@ class PageServer:
                 self._waits = awaited_pages, median_wait_s, p99_wait_s
                 return Ending.COMPLETE, "the target has all pages."
             case Abandoned(_, reason):
-                return Ending.OVER, f"the target gave up: {reason}"
+                return Ending.OVER, f"the target aborted: {reason}"
             case _:
-                raise BadBatch(f"{type(message).__name__} on a connection for missing pages")
+                raise BadBatch(
+                    f"unexpected message {type(message).__name__} on the post-copy connection"
+                )
         return None
 
-    # ---- what is sent
+    # ---- Sending
 
     def _say_late(self, sock: socket.socket, late: wire.LatePages) -> None:
         for numbers in (part.numbers() for part in batches(late.travel, wire.PAGES_MAX)):

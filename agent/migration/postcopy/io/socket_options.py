@@ -1,5 +1,7 @@
-"""What both ends of a pull do with its socket: little lies in the kernel's buffers, so that a page
-that is waited for does not queue behind many that are not, and a silent end is noticed.
+"""Socket setup for both ends of the post-copy connection.
+
+Small kernel buffers keep a faulted page from queueing behind many background pages. Keepalive
+detects a dead peer.
 """
 
 import socket
@@ -8,11 +10,11 @@ from protocol.errors import PeerUnreachable
 
 BUFFER_BYTES = 512 * 1024
 _SILENCE_S = 5
-"""How long sent bytes, or an idle connection's probes, go unacknowledged."""
+"""How long sent data or keepalive probes may go unacknowledged."""
 
 
 def tuned(sock: socket.socket) -> None:
-    """Before it connects, and on the side that is connected to at once."""
+    """Set the socket options. Call this before connecting, or right after accepting."""
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, BUFFER_BYTES)
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, BUFFER_BYTES)
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
@@ -27,10 +29,10 @@ def tuned(sock: socket.socket) -> None:
 
 
 def receive_into(sock: socket.socket, target: memoryview) -> None:
-    """Fill `target`, or raise."""
+    """Fill `target` completely, or raise."""
     got = 0
     while got < len(target):
         count = sock.recv_into(target[got:], 0, socket.MSG_WAITALL)
         if count == 0:
-            raise PeerUnreachable("the other side ended it")
+            raise PeerUnreachable("closed by the peer")
         got += count

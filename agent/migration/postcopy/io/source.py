@@ -1,4 +1,6 @@
-"""The source's hands in post-copy: a connection that is always made again, and who serves on it."""
+"""The source's post-copy driver: keeps a connection to the target and runs the page server on
+it.
+"""
 
 import asyncio
 import contextlib
@@ -29,7 +31,7 @@ AGAIN_S = 0.1
 
 
 class Serving:
-    """One attempt's pull, from the source: connects, and connects again, until it is closed."""
+    """The post-copy connection of one attempt. It reconnects until it is closed."""
 
     def __init__(
         self,
@@ -41,7 +43,7 @@ class Serving:
         spawn: Callable[..., asyncio.Task[None]],
         trust: ssl.SSLContext | None = None,
     ) -> None:
-        assert vm.memory is not None, "only a VM with memory is served"
+        assert vm.memory is not None, "the VM has no memory"
         self.attempt = order.attempt
         self._order = order
         self._rates = dict(rates)
@@ -54,23 +56,23 @@ class Serving:
         self._stop = threading.Event()
         self._first = asyncio.Event()
         self._sock: socket.socket | None = None
-        self._why_not = "it was not tried yet"
+        self._why_not = "not attempted yet"
         self._look: asyncio.Future[Runs] | None = None
         self._job = spawn(self._keep())
         self.round = 0
-        """Under which number what is served is recorded."""
+        """The round number under which the served pages are recorded."""
 
     async def joined(self) -> None:
-        """The connection stood once; `PeerUnreachable` if it could not be made in time."""
+        """Wait for the first connection. Raises `PeerUnreachable` on timeout."""
         try:
             async with asyncio.timeout(CONNECT_WITHIN_S):
                 await self._first.wait()
         except TimeoutError:
-            why = f"no connection for missing pages ({self._why_not})."
+            why = f"cannot open the post-copy connection ({self._why_not})."
             raise PeerUnreachable(why) from None
 
     def tell(self) -> None:
-        """Say how it stands with the connection, to who asks only now."""
+        """Emit an event with the connection's current state."""
         asyncio.get_running_loop().call_soon(self._told_now)
 
     def _told_now(self) -> None:
@@ -80,8 +82,10 @@ class Serving:
             self._feed(broken if self._sock is None else PullJoined(attempt))
 
     def send_late(self, look: LastLook, thread: WorkThread) -> None:
-        """The guest is paused: say what it wrote last. It begins at once, since it may wait for it;
-        the worker lives until it has been looked at.
+        """Start the final scan and send the late pages.
+
+        This starts at once, because the paused guest may be waiting for it. The worker is kept
+        alive until the scan is done.
         """
         self.round = look.round
         work = thread.run(partial(self._server.send_late, look))
@@ -90,16 +94,19 @@ class Serving:
         work.add_done_callback(self._looked)
 
     def _looked(self, work: asyncio.Future[Runs]) -> None:
-        """What cannot be told is never asked for: the target hears that nobody serves it."""
+        """Close the connection if the scan failed, so that the target notices the loss of its
+        source.
+        """
         if not work.cancelled() and work.exception() is not None and not self._stop.is_set():
             self._spawn(self.close())
 
     async def digest(self, verify: Verify) -> None:
-        """Of what the target will not lack, once the late pages have told which that is. Ends in
-        MemoryDigested or PeerLost.
+        """Compute the digest of the pages that the target will have, once the final scan is done.
+
+        Completes with `MemoryDigested` or `PeerLost`.
         """
         if self._look is None:
-            return  # the VM is gone, of which the core hears otherwise
+            return  # the VM's loss is reported separately
         try:
             missing = await asyncio.shield(self._look)
         except OSError as error:
@@ -111,7 +118,7 @@ class Serving:
             self._feed(MemoryDigested(self.attempt, digest, boottime() - began_s))
 
     async def close(self) -> None:
-        """End the connection; nobody reads the VM's memory afterwards."""
+        """Close the connection. Nothing reads the VM's memory after this returns."""
         self._stop.set()
         if self._sock is not None:
             with contextlib.suppress(OSError):
@@ -149,7 +156,10 @@ class Serving:
                 return
 
     async def _connect(self) -> tuple[socket.socket, int]:
-        """A connection, and how fast pages may travel on its network."""
+        """Connect on the first network that responds.
+
+        Return the socket and that network's rate limit.
+        """
         order, failures = self._order, []
         there = dict(order.target.endpoint.addresses)
         for network in order.networks:
@@ -160,8 +170,8 @@ class Serving:
                     sock = await self._try(network, there[network])
                     return sock, self._rates.get(network, 0)
             except (ClusterError, TimeoutError) as error:
-                failures.append(f"{network}: {str(error) or 'no answer in time'}")
-        raise PeerUnreachable("; ".join(failures) or "there is no network to try")
+                failures.append(f"{network}: {str(error) or 'timed out'}")
+        raise PeerUnreachable("; ".join(failures) or "no network to try")
 
     async def _try(self, network: NetworkName, address: str) -> socket.socket:
         order = self._order

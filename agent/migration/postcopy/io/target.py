@@ -1,8 +1,8 @@
-"""The target's hands in post-copy: pages are taken out of memory, asked for, and brought.
+"""The target's post-copy driver: discards pages, requests them and installs them.
 
-One thread hears from the kernel before which pages the guest stands, another brings what comes:
-what the guest wrote last before anything is asked for, and before it runs here. The agent itself
-never touches a page that is missing: it would find zeros where the guest waits.
+One thread reads the guest's page faults from the kernel. Another receives pages, starting with the
+late pages, which arrive before any request and before the guest resumes. The agent itself must
+never touch a missing page, because that would fill it with zeros.
 """
 
 import asyncio
@@ -35,12 +35,13 @@ from protocol.codec import encode_frame
 from protocol.errors import BadBatch, ClusterError
 from protocol.messages import Abandoned, Message, PagesComplete, PagesWanted
 from protocol.names import PAGE_BYTES, AttemptId
+from protocol.units import plural
 
-NO_WATCH = "this machine's kernel cannot hold a guest at a page that is not there."
+NO_WATCH = "this machine's kernel cannot block a guest on a missing page."
 
 
 class Pulling:
-    """One attempt's missing pages, from the first that is named to the last that comes."""
+    """The missing pages of one attempt, from the first discard until the last page arrives."""
 
     def __init__(
         self,
@@ -49,7 +50,7 @@ class Pulling:
         feed: Callable[[Event], None],
         spawn: Callable[..., asyncio.Task[None]],
     ) -> None:
-        assert vm.memory is not None, "the memory was reserved"
+        assert vm.memory is not None, "the memory is not reserved"
         self._attempt = attempt
         self._vm = vm
         self._memory = vm.memory
@@ -67,12 +68,12 @@ class Pulling:
         self._waits_s: list[float] = []
         self._trouble = ""
         self._is_whole = False
-        """Nothing was taken out, and nothing will be."""
+        """Nothing was discarded, and nothing will be."""
 
         self._faults: Faults | None = None
         self._sock: socket.socket | None = None
         self._asked: socket.socket | None = None
-        """Who was told what is missing."""
+        """The connection on which the bitmap of missing pages was last sent."""
 
         self._awaits_late = self._has_late = self._is_complete = False
         self._has_begun = self._is_closing = self._is_asking = False
@@ -80,7 +81,7 @@ class Pulling:
         self._jobs: set[asyncio.Task[None]] = set()
         self._zeros = np.zeros((wire.PAGES_MAX, PAGE_BYTES // 8), np.uint64)
 
-    # ---- S7: what will be missing
+    # ---- Discarding (S7)
 
     def punch(self, first: int, bitmap: bytes) -> None:
         self._vm.lacks_pages = True
@@ -95,7 +96,10 @@ class Pulling:
         self._spawn(self._punch(named))
 
     def _can_lack(self) -> bool:
-        """Whether pages may be missing here: a guest that is not watched would read zeros there."""
+        """Return whether pages may be discarded.
+
+        Without fault handling the guest would read zeros.
+        """
         worker = self._vm.worker
         if self._faults is None and worker is not None and worker.has_guest and not self._trouble:
             self._faults = worker.faults()
@@ -115,7 +119,7 @@ class Pulling:
                 self._punches -= 1
 
     def count(self) -> None:
-        """Ends in MissingCounted, once all that was named is out of memory."""
+        """Emit `PagesDiscarded` once all pending discards are done."""
         if self._punches:
             self._spawn(self._count())
         else:
@@ -129,17 +133,17 @@ class Pulling:
         if not self._is_closing:
             self._awaits_late = self._can_lack()
             self._begin_asking()
-            if self._is_whole:  # the pages come as in pre-copy
+            if self._is_whole:  # fall back to pre-copy
                 self._missing[:] = False
                 self._vm.lacks_pages = False
             self._left = int(np.count_nonzero(self._missing))
             counted = MissingCounted(self._attempt, self._left, self._trouble, self._is_whole)
             self._feed(counted)
 
-    # ---- S9 and S14
+    # ---- Late pages (S9) and fetching (S14)
 
     def join(self, sock: socket.socket) -> None:
-        """The source has connected, for the first time or again; the newest connection counts."""
+        """Take a new connection from the source, replacing any earlier one."""
         tuned(sock)
         sock.setblocking(True)
         with self._lock:
@@ -150,17 +154,17 @@ class Pulling:
         self._run(self._receive, sock)
 
     def missing(self) -> PageMap:
-        """The pages that are not here at this moment."""
+        """Return a snapshot of the missing pages."""
         with self._lock:
             return self._missing.copy()
 
     def begin(self) -> None:
-        """The VM is this node's: ask for all that is missing. Ends in PullDone."""
+        """Request all missing pages after the commit. Completes with `PostcopyDone`."""
         self._has_begun = True
         self._began_s = time.monotonic()
         self._begin_asking()
         joined = PullJoined(self._attempt)
-        broken = PullBroke(self._attempt, "it had not connected.", left_pages=self._left)
+        broken = PullBroke(self._attempt, "it has not connected.", left_pages=self._left)
         self._loop.call_soon(self._feed, broken if self._sock is None else joined)
         self._ask_when_known()
 
@@ -169,7 +173,9 @@ class Pulling:
             self._run(self._go_on)
 
     def _begin_asking(self) -> None:
-        """Long before the guest can come to a missing page: its first wait is no longer for it."""
+        """Start the fault thread early, so that its startup does not delay the guest's first
+        fault.
+        """
         if self._faults is not None and not self._is_asking:
             self._is_asking = True
             self._run(self._ask, self._faults)
@@ -179,10 +185,10 @@ class Pulling:
         self._jobs.add(job)
         job.add_done_callback(self._jobs.discard)
 
-    # ---- in threads
+    # ---- In threads
 
     def _ask(self, watch: Faults) -> None:
-        """What the guest stands before is asked for at once."""
+        """Request each page as soon as the guest faults on it."""
         while (touched := watch.wanted()) is not None:
             now = time.monotonic()
             with self._lock:
@@ -200,7 +206,10 @@ class Pulling:
             self._ask_for_all()
 
     def _ask_for_all(self) -> None:
-        """Once on each connection, and not before it is known what that is; the lock is held."""
+        """Send the bitmap of missing pages once it is final, once per connection.
+
+        Requires the lock.
+        """
         if not (self._has_begun and self._has_late) or self._sock in (None, self._asked):
             return
         self._asked = self._sock
@@ -211,15 +220,15 @@ class Pulling:
         self._end_if_complete()
 
     def _end_if_complete(self) -> None:
-        """The source hears that it is not needed any more; the lock is held."""
+        """If no page is missing, notify the source and the core. Requires the lock."""
         if self._has_begun and self._has_late and not (self._left or self._is_complete):
             self._is_complete = True
             self._say(PagesComplete(self._attempt, *waits_of(self._waits_s)))
             self._tell(PullDone(self._attempt))
 
     def _receive(self, sock: socket.socket) -> None:
-        """Bring what comes on one connection, until it ends or nothing is missing."""
-        reason = "it ended."
+        """Receive batches on one connection until it ends or no page is missing."""
+        reason = "the connection ended."
         try:
             self._go_on()
             header = memoryview(bytearray(wire.HEADER_BYTES))
@@ -228,10 +237,10 @@ class Pulling:
             while not self._is_complete:
                 self._receive_batch(sock, header, named, staging)
         except (OSError, ClusterError) as error:
-            reason = f"the connection for missing pages broke: {error}."
+            reason = f"the post-copy connection broke: {error}."
         with self._lock, sock:
             if self._sock is not sock:
-                return  # another has taken its place
+                return  # replaced by a newer connection
             self._sock = None
             if self._has_begun and not self._is_complete:
                 self._tell(PullBroke(self._attempt, reason, left_pages=self._left))
@@ -242,7 +251,10 @@ class Pulling:
         receive_into(sock, header)
         head = wire.decode_header(header)
         if head.attempt != self._attempt:
-            raise BadBatch(f"pages of attempt {head.attempt} on a connection of {self._attempt}")
+            raise BadBatch(
+                f"received pages of attempt {head.attempt} on a connection of attempt "
+                f"{self._attempt}"
+            )
         words = named[: head.numbers_bytes]
         receive_into(sock, words)
         numbers = wire.decode_numbers(head, words, len(self._missing))
@@ -250,25 +262,29 @@ class Pulling:
         if len(content):
             receive_into(sock, content.reshape(-1).view(np.uint8).data)
         if wire.checksum_of(words, content) != head.checksum:
-            raise BadBatch(f"the checksum of {head.pages} pages is wrong")
+            raise BadBatch(f"checksum mismatch in a batch of {plural(head.pages, 'page')}")
         if head.kind in (wire.Kind.PAGES, wire.Kind.ZEROS):
             self._bring(numbers, content if len(content) else self._zeros[: head.pages])
         else:
             self._take_late(head.kind, numbers, content)
 
     def _take_late(self, kind: wire.Kind, numbers: Pages, content: wire.Content) -> None:
-        """It counts once: the guest may have gone on from it when it comes again."""
+        """Apply a batch of late pages.
+
+        Repeats are ignored, since the guest may have resumed by then.
+        """
         with self._lock:
             if self._has_late:
                 return
             if not self._awaits_late:
-                raise BadBatch("late pages came, and none were named before")
+                raise BadBatch("received late pages before the discard bitmap")
             if kind is wire.Kind.LATE:
                 self._array[numbers] = content
             elif kind is wire.Kind.ABSENT:
                 new = numbers[~self._missing[numbers]]
                 self._vm.lacks_pages = True
-                # First: where that fails they are named again, and must be new then, too.
+                # Discard before marking: if this fails, the pages must still count as new on the
+                # retry.
                 uffd_missing.punch(self._memory.fd, runs_from_numbers(new))
                 self._missing[new] = True
                 self._left += len(new)
@@ -278,7 +294,8 @@ class Pulling:
 
     def _bring(self, numbers: Pages, content: wire.Content) -> None:
         if self._faults is None:
-            # No guest can touch them here; what came before is not overwritten by what comes late.
+            # There is no guest that could touch them. Do not overwrite pages that have already
+            # arrived.
             new = self._missing[numbers]
             self._array[numbers[new]] = content[new]
         else:
@@ -293,7 +310,7 @@ class Pulling:
             self._end_if_complete()
 
     def _say(self, message: Message) -> None:
-        """To the source, if it can be reached; what is awaited is asked for again otherwise."""
+        """Send a message if connected. Lost page requests are repeated after reconnecting."""
         if self._sock is not None:
             with contextlib.suppress(OSError):
                 self._sock.sendall(encode_frame(message))
@@ -313,23 +330,28 @@ class Pulling:
                 awaited=len(self._waits_s),
             )
         self._feed(event)
-        if isinstance(event, LateLanded):  # afterwards: the guest waits for that word
+        if isinstance(
+            event, LateLanded
+        ):  # after feeding the event, which the paused guest is waiting for
             self._ask_when_known()
 
-    # ---- the end
+    # ---- Shutdown
 
     def _shut(self) -> None:
-        """Whoever waits on the connection goes on; only then its number may be another's."""
+        """Shut the socket down to wake blocked threads.
+
+        Its descriptor stays open until they return.
+        """
         if self._sock is not None:
             with contextlib.suppress(OSError):
                 self._sock.shutdown(socket.SHUT_RDWR)
 
     async def close(self) -> None:
-        """Nobody brings a page afterwards. Where some are missing the guest goes no further."""
+        """Stop installing pages. A guest that faults on a missing page stays blocked."""
         self._is_closing = True
         with self._lock:
             if self._has_begun and not self._is_complete:
-                self._say(Abandoned(self._attempt, "the VM has ended on the target."))
+                self._say(Abandoned(self._attempt, "the VM was stopped on the target."))
             self._shut()
         if self._faults is not None:
             self._faults.stop()
@@ -344,7 +366,7 @@ class Pulling:
 
 
 def waits_of(waits_s: Sequence[float]) -> tuple[int, float, float]:
-    """How many waits there were, their median and the one that 99 of 100 do not exceed."""
+    """Return the number of waits, their median and their 99th percentile."""
     if not waits_s:
         return 0, 0.0, 0.0
     median_s, p99_s = quantiles(waits_s, (0.5, 0.99))

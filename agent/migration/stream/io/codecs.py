@@ -1,4 +1,4 @@
-"""How pages travel: what the choices of a migration mean for each of its streams."""
+"""The stream encoders and decoders for a migration's options: cached pages, deltas, compression."""
 
 import time
 from collections.abc import Sequence
@@ -20,11 +20,11 @@ from protocol.migration_options import Compress, MigrationOptions
 from protocol.names import PAGE_BYTES
 
 TRIED_PAGES = 64
-"""Pages of a batch with which a level of packing is tried."""
+"""How many pages of a batch are used to probe a compression level."""
 
 DELTA_PAGE_BYTES_MAX = PAGE_BYTES // 2
 DELTA_PAGE_BYTES_MAX_PACKED = PAGE_BYTES // 4
-"""With more changes a page had better be packed whole, where pages are packed."""
+"""With compression enabled, a page with a larger delta is better compressed whole."""
 
 Positions = NDArray[np.intp]
 
@@ -32,9 +32,9 @@ Positions = NDArray[np.intp]
 def encoders_for(
     travel: MigrationOptions, vm_pages: int, kept: Hashes | None = None
 ) -> list[Encoder]:
-    """One for each stream; none where pages travel as they are.
+    """Return one encoder per stream, or an empty list if pages are sent raw.
 
-    `kept`: the hashes of the pages that the target has kept, if it has.
+    `cached_hashes`: the page hashes of the target's cached image, if it has one.
     """
     if travel.compress is Compress.OFF and not travel.delta_bytes and kept is None:
         return []
@@ -43,12 +43,12 @@ def encoders_for(
 
 
 def decoder_for(image: Content | None = None) -> Decoder:
-    """For one stream; `image` is the VM's memory where it holds what this node had kept."""
+    """Return a decoder for one stream. `image` is the VM's memory if it holds a cached image."""
     return StreamDecoder(image)
 
 
 class StreamEncoder:
-    """What one stream of a connection packs, and what it remembers of it."""
+    """The encoder of one stream, with its delta cache and compression level."""
 
     def __init__(
         self,
@@ -72,7 +72,7 @@ class StreamEncoder:
 
     @property
     def memory_bytes(self) -> int:
-        """The most that it remembers, in bytes."""
+        """The maximum memory use of the delta cache."""
         return self._sent_pages.memory_bytes
 
     @property
@@ -87,14 +87,14 @@ class StreamEncoder:
     def begin(self, round_no: int) -> None:
         self._round_no = round_no
         if round_no:
-            self._kept = None  # what the target had kept is what it was sent since
+            self._kept = None  # round 0 has overwritten the target's cached image
         if self._compression is not None:
             self._compression.begin(round_no)
 
     def encode(self, numbers: Pages, content: Content) -> Sequence[Packed]:
         parts, rest = self._known(numbers, content)
         self._sent_pages.remember(numbers, content, self._round_no)
-        # Changes are no smaller for being packed, so for the choice they count as what they are.
+        # Deltas are not compressed, so level selection counts them at their encoded size.
         self._raw_bytes = len(rest) * PAGE_BYTES + sum(len(part.payload) for part in parts)
         self._pack_s = 0.0
         return parts + self._pack(rest, content)
@@ -112,7 +112,7 @@ class StreamEncoder:
         self._raw_bytes, self._pack_s = 0, 0.0
 
     def _known(self, numbers: Pages, content: Content) -> tuple[list[Packed], Positions]:
-        """What the target has, or nearly, and the positions of all else."""
+        """Encode cached pages and deltas. Return those parts and the indexes of the other pages."""
         everything = np.arange(len(numbers))
         if self._kept is not None:
             return _parted(Packed(Kind.KEPT, kept_among(numbers, content, self._kept)), everything)
@@ -126,7 +126,7 @@ class StreamEncoder:
         return _parted(Packed(Kind.DELTA, known[delta.which], delta.payload), everything)
 
     def _pack(self, rest: Positions, content: Content) -> list[Packed]:
-        """The rest packed where that pays, and otherwise as it is."""
+        """Compress the remaining pages where that pays, and send the others raw."""
         level, parts = self._level, []
         if self._compression is not None:
             level = self._compression.level
@@ -139,7 +139,7 @@ class StreamEncoder:
         return [*packed, Packed(Kind.PAGES, np.concatenate(plain))] if plain else packed
 
     def _packed(self, level: int, which: Positions, content: Content) -> list[Packed]:
-        """Piece by piece; those that become no smaller are PAGES."""
+        """Compress in parallel pieces. Pieces that do not shrink become PAGES."""
         if not len(which):
             return []
         pages = pages_at(content, which)
@@ -174,9 +174,9 @@ def _parted(part: Packed, everything: Positions) -> tuple[list[Packed], Position
 
 
 class StreamDecoder:
-    """Undoes what a stream's encoder did, and believes none of it.
+    """The decoder of one stream. It treats all input as untrusted.
 
-    `image`: the VM's memory, if it holds what this node had kept.
+    `image`: the VM's memory, if it holds a cached image.
     """
 
     def __init__(self, image: Content | None = None) -> None:
@@ -195,4 +195,4 @@ class StreamDecoder:
             case Kind.KEPT if self._image is not None:
                 return self._image[numbers]
             case _:
-                raise BadBatch(f"a batch of kind {kind.name} is not for this target")
+                raise BadBatch(f"this target cannot decode a batch of kind {kind.name}")

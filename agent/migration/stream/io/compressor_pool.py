@@ -1,4 +1,4 @@
-"""Packing in several threads: zstd lets go of the interpreter, so every processor can help."""
+"""Parallel compression. zstd releases the GIL, so threads can use all CPUs."""
 
 import collections
 import concurrent.futures
@@ -14,27 +14,31 @@ THREADS_MAX = 4
 
 
 class Packers:
-    """Shared by all streams of one sender: each packs with its own thread, and helpers with it."""
+    """Compressors shared by a sender's streams.
+
+    Each stream's thread works alongside the helpers.
+    """
 
     def __init__(self, streams: int) -> None:
         processors = len(os.sched_getaffinity(0))
         self._helpers = max(0, min(THREADS_MAX, processors) - streams)
-        # Not one for each thread: a pass goes to whichever is free, and each would keep its tables.
+        # Pooled instead of per-thread: rounds run on any free thread, and each would keep its own
+        # tables.
         self._free: queue.LifoQueue[Packer] = queue.LifoQueue()
         for _ in range(processors):
             self._free.put(Packer())
         self._pool: concurrent.futures.ThreadPoolExecutor | None = None
         if self._helpers:
-            # They end when the last reference to this pool goes, and start when first needed.
+            # The threads start on demand and exit when the pool is garbage-collected.
             self._pool = concurrent.futures.ThreadPoolExecutor(self._helpers, "packing")
 
     @property
     def threads(self) -> int:
-        """How many can work on one batch."""
+        """How many threads can work on one batch."""
         return self._helpers + 1
 
     def pack(self, pieces: Sequence[Content], level: int) -> list[bytes | None]:
-        """A frame for each piece, or None where that would save next to nothing."""
+        """Return a frame for each piece, or None where compression would save almost nothing."""
         found: list[bytes | None] = [None] * len(pieces)
         left = collections.deque(range(len(pieces)))
 
@@ -49,7 +53,7 @@ class Packers:
             jobs = [self._pool.submit(work) for _ in range(min(self._helpers, len(pieces) - 1))]
         work()
         for job in jobs:
-            if not job.cancel():  # one that never began has nothing left to do
+            if not job.cancel():  # a job that never started has no work left
                 job.result()
         return found
 

@@ -1,9 +1,8 @@
-"""One blocking TCP stream that carries pages: whole transfers, typed errors, a bound on silence.
+"""A blocking TCP stream for pages, with complete transfers, typed errors and a progress timeout.
 
-A transfer of many pages is one system call without the interpreter's lock. SO_RCVTIMEO and
-SO_SNDTIMEO bound the silence rather than Python's timeouts, which make a socket non-blocking and
-so turn MSG_WAITALL off: with them a call that got anywhere returns what it has, and only one in
-which nothing moved at all fails.
+Many pages move in one system call, without the GIL. The timeout uses SO_RCVTIMEO and SO_SNDTIMEO,
+because Python's socket timeouts make the socket non-blocking and so disable MSG_WAITALL. A call
+that made progress returns a partial count; only one that moved nothing fails.
 """
 
 import contextlib
@@ -22,10 +21,10 @@ from numpy.typing import NDArray
 from protocol.errors import ClusterError, PeerUnreachable
 
 VECTORS_MAX = 1024
-"""How many pieces of memory one system call takes (IOV_MAX)."""
+"""Maximum number of buffers per system call (IOV_MAX)."""
 
 CONGESTION_CONTROL = b"reno"
-"""Needs no privilege, and on a fast local path carries three times what bbr does."""
+"""Needs no privileges, and has three times the throughput of bbr on a fast local path."""
 
 IOVEC = np.dtype([("base", np.uint64), ("bytes", np.uint64)])
 Vectors = NDArray[np.void]
@@ -34,7 +33,7 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 
 class _Message(ctypes.Structure):
-    """The kernel's msghdr."""
+    """`struct msghdr`."""
 
     _fields_ = (
         ("name", ctypes.c_void_p),
@@ -53,14 +52,14 @@ for _call in (_libc.sendmsg, _libc.recvmsg):
 
 
 class StreamClosed(ClusterError):
-    """This side closed the stream while it was in use, because the attempt had ended here."""
+    """The stream was closed locally while in use, because the attempt ended."""
 
 
 class Stream:
-    """A connected socket, owned by this object from now on. One thread uses it; any may end it."""
+    """Takes ownership of a connected socket. One thread uses it; any thread may interrupt it."""
 
     def __init__(self, sock: socket.socket, progress_timeout_s: float) -> None:
-        assert progress_timeout_s > 0, "a stream without patience moves nothing"
+        assert progress_timeout_s > 0, "the progress timeout must be positive"
         self.progress_timeout_s = progress_timeout_s
         self._sock = sock
         self._closing = False
@@ -68,17 +67,21 @@ class Stream:
         _tune(sock, progress_timeout_s)
 
     def send(self, data: bytes | memoryview, *, more: bool = False) -> None:
-        """Send all of it; `more` says that pages follow at once and shall share its segment."""
+        """Send all of `data`.
+
+        `more` sets MSG_MORE, so that the pages that follow share its segment.
+        """
         with self._errors():
             self._sock.sendall(data, socket.MSG_MORE if more else 0)
 
     def send_vectors(self, vectors: Vectors) -> None:
-        """Send pieces of memory, which must stay mapped until this returns."""
+        """Send scattered memory, which must stay mapped until this returns."""
         self._transfer(_libc.sendmsg, vectors, socket.MSG_NOSIGNAL)
 
     def send_file(self, fd: int, offset: int, count: int) -> None:
-        """Send that part of a file. No copy is made of it: what is written there before the other
-        side has read it may be what it reads.
+        """Send part of a file without copying.
+
+        The peer may see writes made before it reads the data.
         """
         with self._errors():
             end = offset + count
@@ -86,35 +89,35 @@ class Stream:
                 offset += os.sendfile(self._sock.fileno(), fd, offset, end - offset)
 
     def await_bytes(self) -> None:
-        """Wait until something comes, or the end, however long that takes."""
+        """Wait without a timeout for data or end of stream."""
         with self._errors():
             poll = select.poll()
             poll.register(self._sock, select.POLLIN)
             poll.poll()
 
     def receive_into(self, target: memoryview) -> None:
-        """Fill `target`, or raise."""
+        """Fill `target` completely, or raise."""
         with self._errors():
             got = 0
             while got < len(target):
                 count = self._sock.recv_into(target[got:], 0, socket.MSG_WAITALL)
                 if count == 0:
-                    raise EOFError("the other side ended it")
+                    raise EOFError("closed by the peer")
                 got += count
 
     def receive_vectors(self, vectors: Vectors) -> None:
-        """Fill pieces of memory, which must stay mapped until this returns."""
+        """Receive into scattered memory, which must stay mapped until this returns."""
         self._transfer(_libc.recvmsg, vectors, socket.MSG_WAITALL)
 
     def interrupt(self) -> None:
-        """End the stream; a thread that waits in it wakes up with `StreamClosed`."""
+        """Shut the stream down. A thread that is blocked in it gets `StreamClosed`."""
         with self._lock:
             self._closing = True
             with contextlib.suppress(OSError):
                 self._sock.shutdown(socket.SHUT_RDWR)
 
     def close(self) -> None:
-        """Free the socket. Only when no thread is inside: the kernel gives its number to others."""
+        """Close the socket. No thread may be using it, because the kernel reuses the descriptor."""
         with self._lock:
             self._closing = True
             self._sock.close()
@@ -128,20 +131,20 @@ class Stream:
 
     @contextlib.contextmanager
     def _errors(self) -> Iterator[None]:
-        """The one place where the kernel's errors on a stream turn into ours."""
+        """Translate socket errors into `StreamClosed` or `PeerUnreachable`."""
         try:
             yield
         except (OSError, EOFError) as exc:
             if self._closing:
-                raise StreamClosed("the stream was closed on this side") from exc
+                raise StreamClosed("the stream was closed locally") from exc
             if isinstance(exc, BlockingIOError):
-                silence = f"no byte moved on a stream of pages for {self.progress_timeout_s:g} s"
+                silence = f"a page stream made no progress for {self.progress_timeout_s:g} s"
                 raise PeerUnreachable(silence) from exc
-            raise PeerUnreachable(f"a stream of pages broke: {exc}") from exc
+            raise PeerUnreachable(f"a page stream broke: {exc}") from exc
 
 
 def rest_of(vectors: Vectors, moved_bytes: int) -> Vectors:
-    """What is left to move after `moved_bytes`; the given vectors stay as they are."""
+    """Return the vectors that remain after `moved_bytes`, without modifying the input."""
     ends = np.cumsum(vectors["bytes"])
     first = int(np.searchsorted(ends, moved_bytes, side="right"))
     if first == len(vectors):
@@ -160,14 +163,14 @@ def _move(call: "ctypes._NamedFuncPointer", fd: int, vectors: Vectors, flags: in
         if moved > 0:
             return moved
         if moved == 0:
-            raise EOFError("the other side ended it")
+            raise EOFError("closed by the peer")
         code = ctypes.get_errno()
         if code != errno.EINTR:
             raise OSError(code, os.strerror(code))
 
 
 def _tune(sock: socket.socket, progress_timeout_s: float) -> None:
-    """Blocking, impatient, undelayed; the buffers stay with the kernel, which sizes them best."""
+    """Set blocking mode, timeouts and TCP_NODELAY. Buffer sizes are left to kernel autotuning."""
     sock.setblocking(True)
     seconds = int(progress_timeout_s)
     patience = struct.pack("@ll", seconds, max(1, int((progress_timeout_s - seconds) * 1e6)))
@@ -175,6 +178,6 @@ def _tune(sock: socket.socket, progress_timeout_s: float) -> None:
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDTIMEO, patience)
     if sock.family in (socket.AF_INET, socket.AF_INET6):
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        # A host may allow less; the stream is then slower, not wrong.
+        # The host may forbid this algorithm, which only makes the stream slower.
         with contextlib.suppress(OSError):
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_CONGESTION, CONGESTION_CONTROL)

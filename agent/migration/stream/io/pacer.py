@@ -1,4 +1,4 @@
-"""How the streams of one sender wait for their turn."""
+"""Rate limiting across the threads of one sender."""
 
 import threading
 import time
@@ -6,11 +6,11 @@ import time
 from agent.migration.stream.token_bucket import TokenBucket
 
 SLICE_S = 0.05
-"""How long a wait may take to notice that nobody wants its pages any more."""
+"""The longest that a waiting thread takes to notice `release`."""
 
 
 class Pace:
-    """One bucket that several threads draw from, each of them when nothing is owed."""
+    """A thread-safe token bucket."""
 
     def __init__(self, rate_bytes_per_s: int) -> None:
         self.rate_bytes_per_s = rate_bytes_per_s
@@ -19,7 +19,7 @@ class Pace:
         self._released = False
 
     def wait(self, stop: threading.Event) -> None:
-        """Return when more may be sent, and early when `stop` is set or nobody is to wait."""
+        """Block until more may be sent, `stop` is set or `release` is called."""
         if not self.rate_bytes_per_s:
             return
         while not self._released:
@@ -34,5 +34,5 @@ class Pace:
                 self._bucket.spend(time.monotonic(), sent_bytes)
 
     def release(self) -> None:
-        """Nobody waits any more."""
+        """End all current and future waits."""
         self._released = True

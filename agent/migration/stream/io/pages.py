@@ -1,4 +1,4 @@
-"""What both ends of a stream of pages share: a VM's memory, gathered and checked."""
+"""Memory access for both ends of a page stream: gathering, checksums and zero page detection."""
 
 from collections.abc import Callable
 from typing import Protocol
@@ -17,8 +17,8 @@ from protocol.names import PAGE_BYTES
 class PageStore(Protocol):
     """A VM's memory, mapped into this process.
 
-    Sender and receiver keep their own hold on the mapping, so that memory which is closed under
-    them is only useless to them, never somebody else's.
+    Sender and receiver hold their own reference to the mapping. If the memory is closed while they
+    run, its addresses therefore cannot be reused for something else.
     """
 
     @property
@@ -30,7 +30,7 @@ class PageStore(Protocol):
 
 
 def vectors_of(runs: Runs, array: NDArray[np.uint64]) -> Vectors:
-    """Where the runs lie in this process, for the kernel. `array` must outlive them."""
+    """Return the iovec array for these runs. `array` must outlive it."""
     vectors = np.empty(len(runs), dtype=IOVEC)
     vectors["base"] = array.ctypes.data + runs.starts * PAGE_BYTES
     vectors["bytes"] = runs.counts * PAGE_BYTES
@@ -38,7 +38,7 @@ def vectors_of(runs: Runs, array: NDArray[np.uint64]) -> Vectors:
 
 
 def sums_in(array: NDArray[np.uint64], runs: Runs) -> list[int]:
-    """A checksum of each piece of a batch, where it lies."""
+    """Return the checksum of each piece of a batch, computed in place."""
     if len(runs) > 1:
         return [checksum_in(array, piece) for piece in batches(runs, PIECE_PAGES)]
     first, behind = int(runs.starts[0]), int(runs.ends[0])
@@ -47,7 +47,10 @@ def sums_in(array: NDArray[np.uint64], runs: Runs) -> list[int]:
 
 
 def checksum_in(array: NDArray[np.uint64], runs: Runs) -> int:
-    """Of pages where they lie; the same as of a copy of them in one piece."""
+    """Return the checksum of these pages, computed in place.
+
+    It equals that of a contiguous copy.
+    """
     stretches = zip(runs.starts.tolist(), runs.ends.tolist(), strict=True)
     if len(runs) == 1:
         ((first, behind),) = stretches
@@ -59,28 +62,28 @@ def checksum_in(array: NDArray[np.uint64], runs: Runs) -> int:
 
 
 def room_for(pages: int) -> Content:
-    """Memory that the kernel has handed out already: a paused guest may wait for its first use."""
+    """Allocate a pre-faulted buffer, so that its first use does not prolong a guest's pause."""
     return np.ones((pages, PAGE_BYTES // 8), np.uint64)
 
 
 def gather(array: NDArray[np.uint64], numbers: Pages, room: Content) -> Content:
-    """Copy these pages, which lie inside the VM, into the beginning of `room`."""
+    """Copy these pages, which must lie inside the VM, to the start of `buffer`."""
     content = room[: len(numbers)]
     if len(numbers) and numbers[-1] - numbers[0] == len(numbers) - 1:
         content[:] = array[numbers[0] : numbers[-1] + 1]
         return content
-    # Without `clip` numpy would check, and for that copy once more.
+    # Without `clip`, numpy checks the bounds and makes an extra copy.
     np.take(array, numbers, axis=0, out=content, mode="clip")
     return content
 
 
 def zeros_of(content: Content) -> PageMap | None:
-    """Which of these pages hold only zeros; None if none does, as is usual."""
+    """Return a mask of the all-zero pages, or None in the common case that there are none."""
     return _zeros(content[:, 0], lambda which: pages_at(content, which))
 
 
 def zeros_in(array: NDArray[np.uint64], runs: Runs) -> PageMap | None:
-    """As `zeros_of`, of pages where they lie: only the few that may be zero are read."""
+    """Like `find_zeros`, but in place. Only the few candidate pages are read in full."""
     if len(runs) == 1:
         return zeros_of(array[int(runs.starts[0]) : int(runs.ends[0])])
     numbers = runs.numbers()
@@ -88,12 +91,12 @@ def zeros_in(array: NDArray[np.uint64], runs: Runs) -> PageMap | None:
 
 
 def _zeros(firsts: NDArray[np.uint64], whole: Callable[[Pages], Content]) -> PageMap | None:
-    """The first word decides for nearly every page in use, so that few pages are read whole."""
+    """Test the first word of each page, which rules out nearly all used pages, then the rest."""
     if firsts.all():
         return None
     zero: PageMap = firsts == 0
     maybe = np.flatnonzero(zero)
-    for first in range(0, len(maybe), PIECE_PAGES):  # those that lie apart are copied to be read
+    for first in range(0, len(maybe), PIECE_PAGES):  # in pieces, as scattered pages are copied
         which = maybe[first : first + PIECE_PAGES]
         zero[which] = np.bitwise_or.reduce(whole(which), axis=1) == 0
     return zero if zero.any() else None

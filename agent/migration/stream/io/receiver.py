@@ -1,4 +1,4 @@
-"""The receiving end of a page stream: what it brings is written into a VM's memory, in a thread."""
+"""The receiving end of a page stream: a thread that writes incoming pages into the VM's memory."""
 
 import collections
 import socket
@@ -31,11 +31,12 @@ from agent.migration.stream.io.pages import PageStore, checksum_in, gather, sums
 from agent.migration.stream.io.tls_connection import stream_over
 from protocol.errors import BadBatch, ClusterError
 from protocol.names import AttemptId
+from protocol.units import plural
 
 
 @dataclass(frozen=True, slots=True)
 class RoundReceived:
-    """`stream` has delivered its pages of this round, which has ended when every stream has."""
+    """`stream` has delivered its share of a round. The round is complete when all streams have."""
 
     stream: int
     round_no: int
@@ -46,7 +47,7 @@ class RoundReceived:
 
 @dataclass(frozen=True, slots=True)
 class StreamFailed:
-    """Nothing more comes on `stream`, although nobody here closed it."""
+    """`stream` failed, other than by being closed locally."""
 
     stream: int
     error: ClusterError
@@ -57,22 +58,22 @@ Arrival = RoundReceived | StreamFailed
 
 @dataclass(slots=True)
 class _Tally:
-    """What came over the stream in one round."""
+    """Counters for one stream in one round."""
 
     pages: int = 0
     zero_pages: int = 0
     wire_bytes: int = 0
     doubted_pages: int = 0
-    """Did not match their checksum, and come again."""
+    """Pages that failed their checksum and will be sent again."""
 
 
 class PageReceiver:
-    """Writes what one stream brings into a VM's memory, from `first_round` on.
+    """Writes one stream's pages into a VM's memory, starting with `first_round`.
 
-    `fresh` marks the pages that have held nothing but zeros since they were reserved; all streams
-    of an attempt share it. `on_arrival` is called in the receiver's thread. The receiver is silent
-    after `close`. A stream on which nothing comes for `progress_timeout_s` in the middle of a round
-    has failed; between rounds it may be silent.
+    `fresh` marks the pages that are still zero from the reservation, and is shared by all streams
+    of the attempt. `on_arrival` is called in the receiver's thread, and never after `close`. The
+    stream fails if it stalls for `progress_timeout_s` within a round; between rounds it may be
+    idle.
     """
 
     def __init__(
@@ -88,7 +89,7 @@ class PageReceiver:
         decoder: Decoder | None = None,
         progress_timeout_s: float = 10.0,
     ) -> None:
-        assert len(fresh) == store.pages, "one mark for each page"
+        assert len(fresh) == store.pages, "fresh needs one entry per page"
         self._stream = stream_over(sock, progress_timeout_s)
         self._array = store.array
         self._attempt = attempt
@@ -101,7 +102,9 @@ class PageReceiver:
         self._room: Content = np.empty((0, 512), np.uint64)
         self._rounds, self._batches = first_round, 0
         self._live: collections.deque[int | None] = collections.deque(maxlen=UNANSWERED_MAX + 1)
-        """The newest LIVE batches of the round: what was before one whose pages come again."""
+        """For each of the round's latest LIVE batches: its index if it had a mismatch, otherwise
+        None.
+        """
 
         self._thread = threading.Thread(
             target=self._receive, name=f"pages-in-{attempt}-{stream_no}", daemon=True
@@ -113,7 +116,7 @@ class PageReceiver:
 
     @property
     def landed(self) -> tuple[int, int]:
-        """Of a closed one: the rounds that are wholly in the memory, and batches of the next."""
+        """The complete rounds received, and the batches of the next. Valid after `close`."""
         doubted = [before for before in self._live if before is not None]
         return self._rounds, min(doubted, default=self._batches)
 
@@ -121,7 +124,7 @@ class PageReceiver:
         self._thread.start()
 
     def close(self) -> None:
-        """End the stream and its thread; once this returns nobody writes to the memory any more."""
+        """Stop the stream and its thread. Nothing writes to memory after this returns."""
         self._stream.interrupt()
         if self._thread.is_alive() and self._thread is not threading.current_thread():
             self._thread.join()
@@ -135,17 +138,17 @@ class PageReceiver:
                 self._live.clear()
                 self._on_arrival(arrival)
         except StreamClosed:
-            pass  # the end that its owner wanted
+            pass  # closed on purpose
         except ClusterError as error:
             self._on_arrival(StreamFailed(self._stream_no, error))
         finally:
-            # Closed over unread bytes it resets the connection, so the sender learns at once.
+            # Closing with unread data resets the connection, so the sender notices at once.
             self._stream.close()
 
     def _receive_round(self, round_no: int) -> RoundReceived:
         tally = _Tally()
-        # Between rounds a source may wait for its coordinator: only silence within one is an end.
-        # That the source is gone is noticed on the connection of the conversation, too.
+        # No timeout between rounds, where the source may be waiting for a coordinator. The control
+        # stream detects a dead source.
         self._stream.await_bytes()
         while True:
             header = self._receive_header(round_no)
@@ -173,9 +176,12 @@ class PageReceiver:
         self._stream.receive_into(self._header)
         header = batches.decode_header(self._header)
         if header.attempt != self._attempt:
-            raise BadBatch(f"a batch of attempt {header.attempt} on a stream of {self._attempt}")
+            raise BadBatch(
+                f"received a batch of attempt {header.attempt} on a stream of attempt "
+                f"{self._attempt}"
+            )
         if header.round_no != round_no:
-            raise BadBatch(f"a batch of round {header.round_no} in round {round_no}")
+            raise BadBatch(f"received a batch of round {header.round_no} during round {round_no}")
         return header
 
     def _receive_runs(self, header: Header) -> Runs:
@@ -184,12 +190,12 @@ class PageReceiver:
         return batches.decode_runs(header, data, len(self._array))
 
     def _clear(self, runs: Runs) -> None:
-        """Make the pages zero, without touching those that never were anything else."""
+        """Zero these pages, without touching those that are still fresh."""
         numbers = runs.numbers()
         self._array[numbers[~self._fresh[numbers]]] = 0
 
     def _fill(self, header: Header, runs: Runs) -> None:
-        """Receive the pages' bytes to where they belong. `runs` has been checked against the VM."""
+        """Receive raw pages into memory. `runs` has been checked against the VM's size."""
         self._touched(runs)
         if header.checksum == 0:
             self._receive_memory(runs)
@@ -202,8 +208,10 @@ class PageReceiver:
         _refuse_if_changed(header, runs, checksum, header.checksum)
 
     def _fill_summed(self, header: Header, runs: Runs, tally: _Tally) -> None:
-        """The same with a sum for each piece behind them. What a guest wrote on the way matches
-        none: then the source hears which pieces are to come again.
+        """Receive raw pages with a checksum trailer.
+
+        Pages that the guest wrote in flight do not match, so for a LIVE batch the reply lists the
+        pieces to resend.
         """
         self._touched(runs)
         self._receive_memory(runs)
@@ -230,7 +238,7 @@ class PageReceiver:
         self._live.append(self._batches if pages else None)
         if tally.doubted_pages > len(self._array):
             raise BadBatch(
-                f"round {header.round_no} has more pages with a wrong checksum than the VM has"
+                f"round {header.round_no} has more checksum mismatches than the VM has pages"
             )
 
     def _receive_memory(self, runs: Runs) -> None:
@@ -242,7 +250,10 @@ class PageReceiver:
         self._stream.receive_into(content.data.cast("B"))
 
     def _scatter(self, numbers: Pages) -> int:
-        """Receive pages that lie apart in one piece, which costs less than a place for each."""
+        """Receive scattered pages through the staging buffer and return their checksum.
+
+        That is cheaper than one iovec per page.
+        """
         hashed, room = xxhash.xxh3_64(), self._staging()
         for first in range(0, len(numbers), STAGED_PAGES_MAX):
             part = numbers[first : first + STAGED_PAGES_MAX]
@@ -253,7 +264,7 @@ class PageReceiver:
         return hashed.intdigest() or 1
 
     def _touched(self, runs: Runs) -> None:
-        """These pages are not the zeros any more that they were reserved as."""
+        """Mark these pages as no longer fresh."""
         if len(runs) == 1:
             start = int(runs.starts[0])
             self._fresh[start : start + int(runs.counts[0])] = False
@@ -261,9 +272,9 @@ class PageReceiver:
             self._fresh[runs.numbers()] = False
 
     def _decode(self, header: Header, runs: Runs) -> None:
-        """Make the pages from what came; only what has the right checksum gets into the memory."""
+        """Decode a batch, and write it to memory only if its checksum matches."""
         if self._decoder is None:
-            raise BadBatch(f"nobody here can read a batch of kind {header.kind.name}")
+            raise BadBatch(f"no decoder for a batch of kind {header.kind.name}")
         payload = np.empty(header.payload_bytes, np.uint8).data
         self._stream.receive_into(payload)
         numbers, room = runs.numbers(), self._staging()
@@ -289,6 +300,6 @@ def _refuse_if_changed(header: Header, runs: Runs, here: int, there: int) -> Non
 
 def _changed(header: Header, runs: Runs) -> BadBatch:
     return BadBatch(
-        f"{runs.pages} pages from page {int(runs.starts[0])} on in round {header.round_no} "
-        "are not what the source sent: their checksum is another"
+        f"checksum mismatch in {plural(runs.pages, 'page')} starting at page "
+        f"{int(runs.starts[0])} in round {header.round_no}"
     )

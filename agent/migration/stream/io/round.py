@@ -1,4 +1,4 @@
-"""What the streams of a sender share of a round, and what each of them counts."""
+"""The per-round state that a sender's streams share, and their counters."""
 
 import threading
 from collections.abc import Callable
@@ -11,21 +11,21 @@ from protocol.errors import ClusterError
 
 
 class RoundStopped(ClusterError):
-    """The round was ended before all its pages had left, because its owner asked for it."""
+    """The round was cancelled before all its pages were sent."""
 
 
 Ready = Callable[[Runs], Runs]
-"""Asked just before a batch is read: which of its pages to send now. Several threads ask."""
+"""Called just before a batch is read; returns the pages to send now. Must be thread-safe."""
 
 Written = Callable[[Runs], Runs]
-"""Asked about pages that did not arrive as they were summed up: which of them may have been written
-since, and maybe some beside them. Several threads ask.
+"""Called for pages that failed their checksum; returns those that may have been written since,
+possibly with some neighbours. Must be thread-safe.
 """
 
 
 @dataclass(frozen=True, slots=True)
 class Round:
-    """What all streams of a sender know of the round they share. `is_still`: so is the guest."""
+    """The parameters of a round, shared by all streams. `is_paused`: the guest is paused."""
 
     number: int
     zero_check: bool
@@ -37,12 +37,12 @@ class Round:
 
     def refuse_if_stopped(self) -> None:
         if self.stop.is_set():
-            raise RoundStopped(f"round {self.number} was stopped before all its pages had left")
+            raise RoundStopped(f"round {self.number} was stopped before all its pages were sent")
 
 
 @dataclass(slots=True)
 class Tally:
-    """What went over one stream in one round; `left_pages` did not."""
+    """Counters for one stream in one round. `left_pages` were deferred to the next round."""
 
     pages: int = 0
     zero_pages: int = 0

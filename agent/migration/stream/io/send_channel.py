@@ -1,8 +1,8 @@
-"""One stream of a sender: its share of each round, batch after batch, in one thread at a time.
+"""One stream of a sender, which sends its share of each round batch by batch.
 
-Pages go straight from memory to the kernel: unseen, or summed up where they lie, if it can be told
-afterwards what the guest wrote meanwhile. Where it cannot, and where pages are packed, they are
-copied first: a sum of memory that changes would be one of pages that nobody sent.
+Where possible, pages go straight from guest memory to the kernel: either unchecked, or checksummed
+in place if concurrent guest writes can be detected afterwards. Otherwise, and for encoding, they
+are copied first, because a checksum of changing memory would not match what was sent.
 """
 
 import collections
@@ -53,16 +53,16 @@ from agent.migration.stream.token_bucket import batch_pages
 from protocol.names import PAGE_BYTES, AttemptId
 
 IN_PLACE_RUN_PAGES = 16
-"""Runs that are shorter on average are gathered: a checksum of each alone costs more."""
+"""Batches with shorter runs on average are copied, which is cheaper than checksumming each run."""
 
 FILE_RUN_PAGES = 16
-"""Runs that are shorter on average are copied to the kernel: a call for each alone costs more."""
+"""Batches with shorter runs on average use sendmsg, which is cheaper than one sendfile per run."""
 
 
 class Lane:
-    """Sends its share of a round over `stream`, and keeps `tally` of it.
+    """Sends its share of a round over `stream` and updates `counters`. One thread at a time.
 
-    `packed_pages`: how many its encoder is given at once, at most.
+    `encode_pages_max`: the maximum number of pages passed to the encoder at once.
     """
 
     def __init__(
@@ -78,7 +78,8 @@ class Lane:
         self.stream = stream
         self.tally = Tally()
         self._array = store.array
-        # Its own: the number of one that was closed would soon be that of another file.
+        # Duplicate the descriptor: if the owner closed it, its number could be reused for another
+        # file.
         self._fd = os.dup(store.fd)
         self._unanswered: collections.deque[Runs] = collections.deque()
         self._attempt = attempt
@@ -90,26 +91,29 @@ class Lane:
         self._share = no_runs()
         self._batches = 0
         self._marks: list[tuple[int, int]] = []
-        """Batches on the wire, and pages of the share that are done with them."""
+        """Checkpoints for resuming: (batches sent, pages of the share that they cover)."""
 
     def close(self) -> None:
-        """Once no thread is inside."""
+        """Close the channel. No thread may be using it."""
         self.stream.close()
         if self._fd >= 0:
             os.close(self._fd)
             self._fd = -1
 
     def begins(self, share: Runs) -> None:
-        """Before it sends its share of a round."""
+        """Reset the counters and checkpoints for a new round."""
         self.tally, self._share, self._batches, self._marks = Tally(), share, 0, []
 
     def rest(self, landed_batches: int) -> Runs:
-        """What of its share is not in the first so many batches. A page that was left is done."""
+        """Return the pages of the share that the first `received_batches` batches do not cover.
+
+        Pages deferred to the next round count as covered.
+        """
         done = [pages for batches, pages in self._marks if batches <= landed_batches]
         return without_first(self._share, done[-1]) if done else self._share
 
     def send_share(self, job: Round, runs: Runs) -> None:
-        """This stream's pages of the round, and its end."""
+        """Send this stream's pages of the round, followed by an END batch."""
         began_s = time.thread_time()
         try:
             if self._encoder is not None:
@@ -123,7 +127,8 @@ class Lane:
             while self._unanswered:
                 self._hear_answer(job)
             job.pace.spend(self.tally.wire_bytes - before_bytes)
-            # The round has taken its time when its last bytes have had theirs.
+            # Wait out the rate limit for the last bytes too, so that the round's duration is
+            # accurate.
             job.pace.wait(job.stop)
             job.refuse_if_stopped()
             self._send_header(job, Kind.END, no_runs())
@@ -135,7 +140,7 @@ class Lane:
         return self._encoder is not None and self._encoder.wants
 
     def _batches_of(self, job: Round, runs: Runs) -> Iterator[Runs]:
-        """Each when its turn has come: whether pages are packed changes within a round."""
+        """Yield batches lazily, because encoding can be switched on or off within a round."""
         most = batch_pages(job.pace.rate_bytes_per_s, PAGE_BYTES, self._most_pages(job))
         for batch in page_runs.batches(runs, most):
             yield from page_runs.batches(batch, self._packed_pages) if self._packs else [batch]
@@ -171,7 +176,7 @@ class Lane:
         if self._encoder is not None:
             self._encoder.sent(sent_bytes, self._wire_s)
 
-    # ---- without a look at the pages
+    # ---- Zero-copy, without checksums
 
     def _was_never_used(self, runs: Runs) -> bool:
         first, behind = int(runs.starts[0]), int(runs.ends[-1])
@@ -186,7 +191,7 @@ class Lane:
         self.tally.count(Kind.PAGES, runs.pages)
 
     def _part_zero_pages(self, job: Round, runs: Runs) -> Runs:
-        """Send those that are zero now; the others are left to send."""
+        """Send the zero pages among `runs` and return the others."""
         zero = zeros_in(self._array, runs) if job.zero_check else None
         if zero is not None:
             numbers = runs.numbers()
@@ -206,11 +211,12 @@ class Lane:
         self._wire_s += time.monotonic() - began_s
         self.tally.wire_bytes += runs.pages * PAGE_BYTES
 
-    # ---- with checksums of the pages where they lie
+    # ---- Zero-copy, with checksums computed in place
 
     def _send_in_place(self, job: Round, runs: Runs) -> None:
-        """Sum pages up, then send them. Of a guest that writes meanwhile the target may get other
-        bytes than were summed up; it says so.
+        """Checksum the pages and send them.
+
+        The target reports mismatches caused by concurrent writes.
         """
         runs = self._part_zero_pages(job, runs)
         if len(runs) == 0:
@@ -227,10 +233,11 @@ class Lane:
             self._unanswered.append(runs)
 
     def _hear_answer(self, job: Round) -> None:
-        """Of pieces that did not match, what the guest wrote is left, and its neighbours are sent
-        again.
+        """Process the oldest reply.
+
+        In mismatched pieces, defer the written pages and resend the others.
         """
-        assert job.written is not None, "only then pages are summed up while a guest writes"
+        assert job.written is not None, "LIVE batches require a write check"
         runs, answer = self._unanswered.popleft(), memoryview(bytearray(ANSWER_BYTES))
         self.stream.receive_into(answer)
         doubted = decode_answer(answer, runs.pages)
@@ -242,7 +249,7 @@ class Lane:
             if len(again):
                 self._send_gathered(job, again, packs=False)
 
-    # ---- with a look at a copy of them
+    # ---- Through the staging buffer
 
     def _send_gathered(self, job: Round, runs: Runs, packs: bool) -> None:
         if len(self._room) == 0:
@@ -265,7 +272,9 @@ class Lane:
             self._send_content(job, runs, content)
         else:
             parts = self._encoder.encode(numbers, content)
-            assert sum(len(part.which) for part in parts) == len(numbers), "every page, once"
+            assert sum(len(part.which) for part in parts) == len(numbers), (
+                "each page must be encoded once"
+            )
             for part in parts:
                 self._send_part(job, part, numbers, content)
 
@@ -275,7 +284,7 @@ class Lane:
         if part.kind is Kind.PAGES:
             self._send_content(job, runs, content)
             return
-        assert part.kind in DECODED, "an encoder packs; what has no content is told by its pages"
+        assert part.kind in DECODED, "an encoder returns only PAGES or an encoded kind"
         checksum = checksum_of(content) if self._checked or part.kind is Kind.KEPT else 0
         self._send_header(job, part.kind, runs, len(part.payload), checksum)
         if len(part.payload):
@@ -288,7 +297,7 @@ class Lane:
         self._send_payload(content.data.cast("B"))
         self.tally.count(Kind.PAGES, runs.pages)
 
-    # ---- on the wire
+    # ---- Writing to the socket
 
     def _send_zeros(self, job: Round, numbers: Pages = NO_PAGES) -> None:
         if self._encoder is not None:
@@ -314,5 +323,5 @@ class Lane:
 
 
 def _sums_in_place(job: Round) -> bool:
-    """Whether it can be told why pages arrived otherwise than they were summed up."""
+    """Return whether a checksum mismatch caused by a guest write can be told from corruption."""
     return job.is_still or job.written is not None

@@ -1,7 +1,7 @@
-"""The sending end of the page streams: rounds of pages out of one VM, in threads of their own.
+"""The sending end of the page streams.
 
-Pages travel outside the event loop, so heartbeats do not wait for them, and without an object for
-one of them.
+Pages are sent in dedicated threads, so that heartbeats are not delayed, and without creating a
+Python object per page.
 """
 
 import concurrent.futures
@@ -25,19 +25,21 @@ from protocol.errors import ClusterError
 from protocol.names import AttemptId
 
 STRIPE_PAGES = 4096
-"""How many neighbouring pages keep to one stream when there are several."""
+"""With several streams, this many consecutive pages go to the same one."""
 
 PACKED_PAGES = 128
-"""How many pages each of several streams packs at once. Either end holds them about three times;
-with half as many, packing takes a third longer.
+"""Pages per encoded batch when there are several streams.
+
+Each side holds about three copies of a batch; halving this makes compression a third slower.
 """
 
 
 @dataclass(frozen=True, slots=True)
 class RoundSent:
-    """One round, as it left this side; `left_pages` did not, and are not among `pages`.
+    """The sender's statistics for one round.
 
-    Zero and kept pages cost no payload. `cpu_s`: of all threads that sent it.
+    `left_pages` were deferred and are not included in `pages`. Zero and cached pages have no
+    payload. `cpu_s` is summed over all sending threads.
     """
 
     round_no: int
@@ -53,11 +55,11 @@ class RoundSent:
 
 
 class PageSender:
-    """Sends rounds of pages over one or more connected sockets, which it owns from now on.
+    """Sends rounds of pages over one or more connected sockets, and takes ownership of them.
 
-    `send_round` blocks: call it in a thread, one round at a time. `close` may come from anywhere,
-    but not before the target has said that the last round landed: its end is a failure there.
-    `encoders`: one for each socket, or none.
+    `send_round` blocks: call it in a thread, one round at a time. Any thread may call `close`, but
+    the target treats a close before it has acknowledged the last round as a failure. `encoders`:
+    one per socket, or none.
     """
 
     def __init__(
@@ -70,8 +72,8 @@ class PageSender:
         encoders: Sequence[Encoder] = (),
         progress_timeout_s: float = 10.0,
     ) -> None:
-        assert socks, "pages need a stream to travel on"
-        assert len(encoders) in (0, len(socks)), "an encoder for each stream, or none"
+        assert socks, "at least one socket is required"
+        assert len(encoders) in (0, len(socks)), "expected one encoder per stream, or none"
         self._pages = store.pages
         self._lanes = [
             Lane(
@@ -89,7 +91,7 @@ class PageSender:
         self._pace = Pace(0)
         self._closing = False
         self.round_no = -1
-        """The newest round that was begun here."""
+        """The number of the most recently started round."""
         self._pool = concurrent.futures.ThreadPoolExecutor(len(socks), "pages-out")
 
     def send_round(
@@ -104,19 +106,20 @@ class PageSender:
         ready: Ready | None = None,
         written: Written | None = None,
     ) -> RoundSent:
-        """Send these pages as they are when their turn comes, and end the round on every stream.
+        """Send the current contents of these pages and end the round on every stream.
 
-        `ready` is asked before each batch which of its pages to send; the others are left.
-        `written` is asked which pages may have changed on their way; where nobody can tell, and the
-        guest does not stand still, checksums are taken of a copy. `stop` ends the round with
-        `RoundStopped` before the next batch; a stream that breaks ends it with `PeerUnreachable`,
-        bytes that nobody wrote and that arrived as others with `BadBatch`, `close` with
-        `StreamClosed`. All streams are over then.
+        `batch_filter` selects which pages of each batch to send; the others are deferred.
+        `write_check` finds pages that may have changed in flight. Without it, a running guest's
+        pages are checksummed from a copy.
+
+        Raises `RoundStopped` before the next batch if `stop` is set, `PeerUnreachable` if a stream
+        breaks, `BadBatch` if data was corrupted in transit, and `StreamClosed` after `close`. Any
+        of these ends all streams.
         """
         assert len(runs) == 0 or int(runs.ends[-1]) <= self._pages, "pages outside the VM"
         with self._busy:
             if self._closing:
-                raise StreamClosed("the streams were closed on this side")
+                raise StreamClosed("the streams were closed locally")
             began = time.monotonic()
             self._pace = Pace(rate_bytes_per_s)
             if self._closing:
@@ -137,19 +140,20 @@ class PageSender:
 
     @property
     def moved_pages(self) -> int:
-        """How many pages of the round that is being sent have left; another thread may ask."""
+        """The pages sent so far in the current round. Safe to read from another thread."""
         return sum(lane.tally.pages for lane in self._lanes)
 
     def broken_off(self, landed: Sequence[int], seconds: float) -> tuple[RoundSent, Runs]:
-        """Of a closed sender: what has left in the newest round, and what of that round is not in
-        the first so many batches of each stream.
+        """After `close`, return the last round's statistics and the pages that did not arrive.
+
+        `received` is the number of batches that the target got on each stream.
         """
         parts = zip(self._lanes, landed, strict=True)
         rest = functools.reduce(union, (lane.rest(batches) for lane, batches in parts))
         return self._sent(self.round_no, seconds), rest
 
     def close(self) -> None:
-        """End the streams at once, also under a round that is being sent, and free the sockets."""
+        """Close all streams immediately, interrupting any round in progress."""
         self._closing = True
         self._pace.release()
         for lane in self._lanes:
@@ -160,7 +164,7 @@ class PageSender:
                 lane.close()
 
     def _send_share(self, job: Round, lane: Lane, runs: Runs) -> None:
-        """One stream's part of a round. The first failure of any is kept and ends them all."""
+        """Send one stream's share. The first failure is recorded and interrupts all streams."""
         try:
             lane.send_share(job, runs)
         except (ClusterError, OSError) as error:

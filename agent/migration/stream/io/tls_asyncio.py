@@ -1,6 +1,6 @@
-"""Encrypted connections as the event loop has them: the handshake, first words, conversations.
+"""TLS on the event loop: the handshake, raw reads and writes, and asyncio streams.
 
-Records are read to the byte, so that nothing is left behind when a thread takes the socket over.
+Records are read exactly, so that no data is left buffered when a thread takes over the socket.
 """
 
 import asyncio
@@ -19,22 +19,24 @@ from agent.migration.stream.io.tls_socket import (
     Session,
 )
 from protocol.errors import FrameTruncated, PeerUnreachable, ProtocolError
+from protocol.units import plural
 
 HANDSHAKE = b"\x16\x03"
-"""How a TLS connection begins. As the length of a frame it would be one of 369 MB."""
+"""The first bytes of a TLS connection. Read as a frame length they would mean 369 MB."""
 
 _KINDS = range(20, 25)
 
 
 class NotTrusted(PeerUnreachable):
-    """The other end did not show that it is the one that was expected."""
+    """The peer failed to authenticate."""
 
 
 async def encrypted(
     sock: socket.socket, context: ssl.SSLContext, *, is_server: bool, begun: bytes = b""
 ) -> EncryptedSocket:
-    """What `sock` becomes once both ends have shown their certificates; `begun` was read of it
-    already. It stays as it was where that fails, with `NotTrusted`.
+    """Run the mutual TLS handshake and return the wrapped socket. `prefix` was already read.
+
+    Raises `NotTrusted` on failure, in which case the caller still owns `sock`.
     """
     loop = asyncio.get_running_loop()
     session = Session(context, is_server=is_server)
@@ -48,7 +50,7 @@ async def encrypted(
             session.feed(await _record(sock, begun))
             begun = b""
     except ssl.SSLError as error:
-        with contextlib.suppress(OSError):  # it may be gone
+        with contextlib.suppress(OSError):  # the peer may have disconnected
             await loop.sock_sendall(sock, session.farewell())
         raise NotTrusted(_why(error)) from error
     wrapped = EncryptedSocket(sock, session)
@@ -57,7 +59,7 @@ async def encrypted(
 
 
 async def send_all(sock: socket.socket, data: Buffer) -> None:
-    """Encrypted, if the socket is."""
+    """Send all of `data`, encrypted if the socket is."""
     loop = asyncio.get_running_loop()
     if not isinstance(sock, EncryptedSocket):
         await loop.sock_sendall(sock, data)
@@ -70,7 +72,7 @@ async def send_all(sock: socket.socket, data: Buffer) -> None:
 
 
 async def receive_into(sock: socket.socket, target: memoryview) -> int:
-    """Some of what comes, as much as fits; 0 at the end."""
+    """Read the available data into `target` and return its length; 0 at end of stream."""
     if not isinstance(sock, EncryptedSocket):
         return await asyncio.get_running_loop().sock_recv_into(sock, target)
     with _carrier(sock) as carrier:
@@ -88,7 +90,7 @@ async def exactly(sock: socket.socket, size: int) -> bytes:
     while got < size:
         count = await receive_into(sock, view[got:])
         if not count:
-            raise FrameTruncated(f"the connection ended {size - got} bytes too early")
+            raise FrameTruncated(f"the connection ended {plural(size - got, 'byte')} too early")
         got += count
     return bytes(data)
 
@@ -96,7 +98,7 @@ async def exactly(sock: socket.socket, size: int) -> bytes:
 async def streams_of(
     sock: socket.socket,
 ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-    """The socket as a conversation has it, which owns it from now on."""
+    """Wrap the socket in an asyncio reader and writer, which take ownership of it."""
     if not isinstance(sock, EncryptedSocket):
         return await asyncio.open_connection(sock=sock)
     loop = asyncio.get_running_loop()
@@ -109,7 +111,7 @@ async def streams_of(
 
 
 class _Reader(asyncio.StreamReader):
-    """Is fed what comes from the network, and gives what it says."""
+    """A stream reader that decrypts the data fed to it."""
 
     def __init__(self, session: Session) -> None:
         super().__init__()
@@ -136,7 +138,7 @@ class _Writer(asyncio.StreamWriter):
 
 @contextlib.contextmanager
 def _carrier(sock: EncryptedSocket) -> Iterator[socket.socket]:
-    """The socket below, for the loop, which would call the methods of the one above."""
+    """Yield a plain socket for the descriptor, so that the loop bypasses the encrypting methods."""
     carrier = socket.socket(fileno=sock.fileno())
     try:
         carrier.setblocking(False)
@@ -146,16 +148,16 @@ def _carrier(sock: EncryptedSocket) -> Iterator[socket.socket]:
 
 
 async def _record(sock: socket.socket, begun: bytes = b"") -> bytes:
-    """One record of TLS and nothing behind it. `ProtocolError` for all that is not one."""
+    """Read exactly one TLS record. Raises `ProtocolError` for anything else."""
     head = begun + await exactly(sock, RECORD_HEAD.size - len(begun))
     kind, _, size = RECORD_HEAD.unpack(head)
     if kind not in _KINDS or size > RECORD_BYTES_MAX:
-        raise ProtocolError("what came is not encrypted, and it has to be")
+        raise ProtocolError("expected a TLS record, but received unencrypted data")
     return head + await exactly(sock, size)
 
 
 def _why(error: ssl.SSLError) -> str:
     if isinstance(error, ssl.SSLCertVerificationError):
-        return "it shows another certificate than the one that the coordinator knows"
-    words = (error.reason or "no reason").replace("_", " ").lower()
-    return f"there is no encrypted connection with it: {words}"
+        return "its certificate is not the one that the coordinator has on record"
+    words = (error.reason or "unknown reason").replace("_", " ").lower()
+    return f"TLS error: {words}"

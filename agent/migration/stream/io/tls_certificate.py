@@ -1,9 +1,8 @@
-"""By what an agent is known on encrypted connections: a key and a certificate of its own, for as
-long as it runs, and in its memory alone.
+"""The agent's TLS identity: a key and a self-signed certificate, kept in memory while it runs.
 
-Nobody signs them. A coordinator tells both ends of a migration the other's certificate, and each
-lets only that one in. They are made by the program `openssl`, beside the agent's start: a library
-for it would cost every agent of a lab 13 MiB and a tenth of a second.
+The coordinator gives each side of a migration the other's certificate, and each accepts only that
+one. The `openssl` program generates them in parallel with agent startup; a library would cost every
+agent 13 MiB and 0.1 s.
 """
 
 import contextlib
@@ -26,18 +25,18 @@ MAKE = (
 )
 
 _WHATEVER_THE_TIME = 0x200000
-"""X509_V_FLAG_NO_CHECK_TIME, for which Python has no name."""
+"""X509_V_FLAG_NO_CHECK_TIME, which Python does not expose."""
 
 
 class Credentials:
-    """A key, which stays here, and its certificate, which others are told."""
+    """A private key, which never leaves this process, and its certificate."""
 
     def __init__(self) -> None:
         self._making: subprocess.Popen[bytes] | None = None
 
     def begun(self) -> Self:
-        """They are being made while something else is done; whoever needs them first waits."""
-        with contextlib.suppress(OSError):  # said when they are needed
+        """Start generating the key in the background. The first use waits for it."""
+        with contextlib.suppress(OSError):  # reported on first use
             self._making = subprocess.Popen(
                 MAKE,
                 stdin=subprocess.DEVNULL,
@@ -48,10 +47,10 @@ class Credentials:
 
     @functools.cached_property
     def certificate(self) -> bytes:
-        """In DER; empty where this machine cannot make one."""
+        """The certificate in DER format; empty if it could not be generated."""
         begins = self._made.find(BEGINS)
         if begins < 0:
-            Log().warning("no-certificate", reason="the program openssl did not make one")
+            Log().warning("no-certificate", reason="openssl failed to generate one")
             return b""
         return ssl.PEM_cert_to_DER_cert(self._made[begins:].decode())
 
@@ -70,27 +69,28 @@ class Credentials:
         return made if making.returncode == 0 else b""
 
     def context(self, peers: Iterable[bytes], *, is_server: bool) -> ssl.SSLContext:
-        """TLS 1.3 with whoever has the key to one of these certificates. `Refused` if that cannot
-        be.
+        """Return a TLS 1.3 context that accepts only the certificates in `peers`.
+
+        Raises `Refused` if this node or the peer has no certificate.
         """
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER if is_server else ssl.PROTOCOL_TLS_CLIENT)
         context.minimum_version = ssl.TLSVersion.TLSv1_3
-        context.check_hostname = False  # who it is says the certificate itself
+        context.check_hostname = False  # the pinned certificate identifies the peer
         context.verify_mode = ssl.CERT_REQUIRED
-        context.verify_flags |= _WHATEVER_THE_TIME  # nobody compares clocks of two machines
+        context.verify_flags |= _WHATEVER_THE_TIME  # the nodes' clocks may differ
         if is_server:
-            # Nobody resumes a session; unread tickets would reset a connection that is closed.
+            # Sessions are never resumed, and unread tickets would turn a close into a reset.
             context.num_tickets = 0
         for peer in filter(None, peers):
-            with contextlib.suppress(ssl.SSLError):  # bytes that are none let nobody in
+            with contextlib.suppress(ssl.SSLError):  # an invalid certificate admits no peer
                 context.load_verify_locations(cadata=peer)
         if not self.certificate or not context.cert_store_stats()["x509"]:
             whose = "The other node" if self.certificate else "This node"
             raise Refused(
-                f"{whose} has no certificate, without which nothing is encrypted: install openssl "
-                "there and start its agent anew, or migrate without --encrypt."
+                f"{whose} has no certificate, which encryption requires: install openssl on it "
+                "and restart its agent, or migrate without --encrypt."
             )
-        # It is taken from files only; this one has no name and is in memory.
+        # ssl loads keys only from files, so use an anonymous in-memory file.
         fd = memfd_create("key")
         try:
             os.write(fd, self._made)

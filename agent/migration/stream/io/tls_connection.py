@@ -1,4 +1,4 @@
-"""A stream of pages over an encrypted connection: the same promises, and one more copy."""
+"""A page stream over TLS. It behaves like the plain one, at the cost of one more copy."""
 
 import ctypes
 import mmap
@@ -16,7 +16,7 @@ _WRITABLE = 0x200
 
 
 class EncryptedStream(Stream):
-    """Pages cannot leave by `sendfile`: they are encrypted from where they lie."""
+    """A `Stream` that encrypts pages directly from memory, since it cannot use `sendfile`."""
 
     def __init__(self, sock: EncryptedSocket, progress_timeout_s: float) -> None:
         super().__init__(sock, progress_timeout_s)
@@ -28,7 +28,7 @@ class EncryptedStream(Stream):
             self._encrypted.sendall_of(map(_piece, vectors.tolist()))
 
     def send_file(self, fd: int, offset: int, count: int) -> None:
-        if self._file is None:  # a stream sends from one file only
+        if self._file is None:  # a stream only ever sends from one file
             self._file = mmap.mmap(fd, os.fstat(fd).st_size, prot=mmap.PROT_READ)
         with memoryview(self._file) as whole, whole[offset : offset + count] as part:
             self.send(part)
@@ -50,14 +50,14 @@ class EncryptedStream(Stream):
 
 
 def stream_over(sock: socket.socket, progress_timeout_s: float) -> Stream:
-    """As the connection is: in the clear, or encrypted."""
+    """Return a plain or an encrypted stream, depending on the socket."""
     if isinstance(sock, EncryptedSocket):
         return EncryptedStream(sock, progress_timeout_s)
     return Stream(sock, progress_timeout_s)
 
 
 def _piece(vector: tuple[int, int]) -> memoryview:
-    """Memory that must stay mapped while it is used."""
+    """Return a view of an iovec's memory, which must stay mapped while the view is used."""
     base, count = vector
     piece: memoryview = _memory_at(base, count, _WRITABLE)
     return piece

@@ -1,8 +1,7 @@
-"""Encrypted connections: TLS between memory and a socket that is like any other.
+"""TLS over memory BIOs, on top of an ordinary blocking socket.
 
-Python's own sockets with TLS read and write the network in pieces of 16 KiB, and know nothing of
-SO_RCVTIMEO. Here whole pieces of memory are encrypted at once, and what lies below stays a blocking
-socket with all that is promised of it.
+Python's `SSLSocket` reads and writes in 16 KiB pieces and ignores SO_RCVTIMEO. This module encrypts
+large buffers at once and keeps the blocking and timeout behaviour of the underlying socket.
 """
 
 import contextlib
@@ -14,35 +13,35 @@ import threading
 from collections.abc import Callable, Iterator
 
 PIECE_BYTES = 256 * 1024
-"""So much is encrypted or received at once: more than that leaves the processor's cache."""
+"""Bytes encrypted or received at once. More would not fit in the CPU cache."""
 
 PIECES = 64
-"""Pages that lie apart, at once."""
+"""Scattered buffers encrypted at once."""
 
 RECORD_HEAD = struct.Struct(">BHH")
-"""Kind, version, and how much follows."""
+"""TLS record header: type, version and length."""
 
 RECORD_BYTES_MAX = 16 * 1024 + 256 + RECORD_HEAD.size
 Buffer = bytes | bytearray | memoryview
 
 
 class Session:
-    """The keys of one connection, and what they make of bytes. One thread reads, one writes."""
+    """The TLS state of one connection. One thread may read while another writes."""
 
     def __init__(self, context: ssl.SSLContext, *, is_server: bool) -> None:
         self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
         self._tls = context.wrap_bio(self._incoming, self._outgoing, server_side=is_server)
         self._ahead = b""
-        # OpenSSL wants one thread at a time; none of this waits for the network.
+        # OpenSSL allows one thread at a time. The lock is never held while waiting for the network.
         self._lock = threading.Lock()
 
     @property
     def peer(self) -> bytes:
-        """The certificate that the other end has shown, in DER."""
+        """The peer's certificate in DER format."""
         return self._tls.getpeercert(binary_form=True) or b""
 
     def shake_hands(self) -> tuple[bool, bytes]:
-        """Whether that is done, and what is to be sent for it."""
+        """Advance the handshake. Return whether it is complete, and the bytes to send."""
         try:
             self._tls.do_handshake()
         except ssl.SSLWantReadError:
@@ -50,7 +49,7 @@ class Session:
         return True, self._outgoing.read()
 
     def farewell(self) -> bytes:
-        """After an error: what tells the other end of it."""
+        """Return the alert to send to the peer after an error."""
         return self._outgoing.read()
 
     def encrypt(self, *pieces: Buffer) -> bytes:
@@ -64,7 +63,7 @@ class Session:
             self._incoming.write(data)
 
     def read_into(self, target: memoryview) -> int:
-        """As much as there is of what was fed; 0 if more must come first."""
+        """Decrypt buffered input into `target` and return the length; 0 if more input is needed."""
         got = 0
         with self._lock:
             if self._ahead:
@@ -76,37 +75,41 @@ class Session:
         return got
 
     def has_some(self) -> bool:
-        """Whether there is anything to read without more from the network."""
+        """Return whether plaintext is available without reading from the network."""
         with self._lock, contextlib.suppress(ssl.SSLWantReadError):
             self._ahead = self._ahead or self._tls.read(1)
         return bool(self._ahead)
 
 
 class EncryptedSocket(socket.socket):
-    """A connected TCP socket: what is sent here leaves encrypted, what is received was so."""
+    """A connected TCP socket that encrypts and decrypts transparently."""
 
     def __init__(self, sock: socket.socket, session: Session) -> None:
-        """It owns what `sock` was from now on."""
+        """Take over the descriptor of `sock`."""
         super().__init__(fileno=sock.detach())
         self.session = session
         self._room = memoryview(b"")
 
     def sendall(self, data: Buffer, flags: int = 0, /) -> None:  # type: ignore[override]
-        # Let go also where this fails: what it lies in is closed while the error is still about.
+        # Release the views on failure too: the mapping is closed while the traceback still refers
+        # to them.
         with memoryview(data) as given, given.cast("B") as whole:
             for first in range(0, len(whole), PIECE_BYTES):
                 super().sendall(self.session.encrypt(whole[first : first + PIECE_BYTES]), flags)
 
     def sendall_of(self, pieces: Iterator[memoryview]) -> None:
-        """Small ones, many in a call."""
+        """Send many small buffers, several per system call."""
         while some := tuple(itertools.islice(pieces, PIECES)):
             super().sendall(self.session.encrypt(*some))
 
     def recv(self, count: int, flags: int = 0, /) -> bytes:
-        """So little comes from the network that no whole record stays behind: who calls this waits
-        for the socket to become readable.
+        """Receive up to `count` bytes without leaving a complete record buffered.
+
+        Callers poll the socket for readability and would miss such a record.
         """
-        assert count >= 2 * RECORD_BYTES_MAX, "a record, and what there was of the one before"
+        assert count >= 2 * RECORD_BYTES_MAX, (
+            "count must cover one record and the rest of the previous one"
+        )
         target = memoryview(bytearray(count))
         while not (got := self.session.read_into(target)):
             data = super().recv(count - RECORD_BYTES_MAX, flags)
@@ -122,15 +125,17 @@ class EncryptedSocket(socket.socket):
         return got
 
     def await_some(self, wait: Callable[[], object]) -> None:
-        """Until there is something to read, or the end; `wait` for the socket in between."""
+        """Block until plaintext is available or the stream ends. `wait` waits for the socket."""
         while not self.session.has_some():
             wait()
             if not self._fill(0, 0):
                 return
 
     def _fill(self, wanted: int, flags: int) -> int:
-        """From the network. Who waits for all that is `wanted` may wait for as much of what carries
-        it, but for a record that has come in part.
+        """Read ciphertext from the network.
+
+        It is safe to block for `wanted` bytes less one record, since part of a record may already
+        be buffered.
         """
         if not self._room:
             self._room = memoryview(bytearray(PIECE_BYTES))
