@@ -1,1 +1,7 @@
-"""How a person drives a cluster: the commands of `hvlab` that speak HTTP, and nothing but HTTP."""
+"""The `hvlab` commands that manage a cluster. They use only its HTTP API.
+
+Start at `app.py`, which builds the Typer program. `commands/` defines the commands against the
+`Session` interface in `session.py`, `render/` formats their output, and `io/` holds the HTTP client
+and the terminal. `powershell/` implements `hvlab shell`. Commands that need the lab's machine are
+in `lab.commands`.
+"""

@@ -1,4 +1,4 @@
-"""`python -m cli`: the commands that need nothing but the API of a cluster, wherever it is."""
+"""`python -m cli`: the commands that need only a cluster's API, local or remote."""
 
 from cli.app import build
 from cli.errors import ShellError

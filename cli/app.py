@@ -1,4 +1,4 @@
-"""All commands of the shell in one program."""
+"""Builds the Typer program, importing command modules on demand."""
 
 from collections.abc import Mapping, Sequence
 from importlib import import_module
@@ -28,33 +28,38 @@ FAMILIES: Mapping[str, Sequence[str]] = {
     "cli.commands.powershell": ("shell",),
     "cli.commands.sconfig": ("sconfig",),
 }
-"""The modules that have commands, and the words behind `hvlab` that they are for."""
+"""Each command module and the top-level commands that it defines."""
 
 
 def choose(
     ctx: typer.Context,
     cluster: Annotated[
         str | None,
-        typer.Option(metavar="CLUSTER", help="Which cluster of the lab; left out: the first."),
+        typer.Option(
+            metavar="CLUSTER", help="Cluster to manage, if the lab has several. Default: the first."
+        ),
     ] = None,
 ) -> None:
-    """What is said before the command counts for it."""
+    """Apply the global options, which precede the command."""
     if cluster is not None:
         get_runner(ctx).choose(cluster)
 
 
 def build(word: str = "", families: Mapping[str, Sequence[str]] = FAMILIES) -> typer.Typer:
-    """A program with the commands of these families; if one of them is for `word`, without the
-    others: to load them all takes longer than most calls.
+    """Build the program from the modules in `modules`.
+
+    If `command` is a known top-level command, import only its modules: importing all of them takes
+    longer than most commands take to run.
     """
     app = typer.Typer(
         name="hvlab",
-        help="A failover cluster with live migration to run, break and measure.",
+        help="Run a Hyper-V failover cluster with live migration on this machine, inject faults, "
+        "and measure the results. To start, try hvlab demo or hvlab up.",
         no_args_is_help=True,
         add_completion=False,
         pretty_exceptions_enable=False,
-        epilog="Exit codes: 0 done, 1 failed or refused, 2 the words of the call are off, "
-        "3 no lab or no API, 4 inconclusive.",
+        epilog="Exit codes: 0 success, 1 failed or refused, 2 usage error, 3 no lab or API "
+        "found, 4 inconclusive (the operation may have happened).",
     )
     app.callback()(choose)
     for module in [name for name, words in families.items() if word in words] or families:

@@ -1,6 +1,4 @@
-"""Clusters of a lab as a whole: formed of free nodes, with a decision where that needs one, and
-removed.
-"""
+"""Create, join and remove clusters. Shared by the commands and the PowerShell cmdlets."""
 
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TypeVar
@@ -15,14 +13,15 @@ REMOVED_WITHIN_S = 60.0
 FREE_WITHIN_S = 20.0
 
 PASSING = {"view-pending", "cluster-busy", "disk-busy", "files-remain"}
-"""Refusals that go by themselves."""
+"""Error codes of refusals that clear up without intervention."""
 
 
 async def form(
     session: Session, name: str, nodes: Sequence[str], force: bool = False, mode: str | None = None
 ) -> Session:
-    """A session with the new cluster; without `nodes` it is formed of all that are free, and
-    without `mode` the votes count as fits them.
+    """Create a cluster and return a session for it.
+
+    Without `nodes`, use all free nodes. Without `mode`, the coordinator chooses the quorum mode.
     """
     named = list(nodes) or (await session.api.get("/status"))["available"]
     body: Data = {"name": name, "nodes": named} | ({"mode": mode} if mode else {})
@@ -31,15 +30,16 @@ async def form(
 
 
 async def join(session: Session, node: str, force: bool = False) -> Data:
-    """The status of the cluster with the node in it."""
+    """Add a node to the cluster and return the cluster's status."""
     body: Data = {"node": node}
     status: Data = await session.api.post("/nodes", {**body, "force": True} if force else body)
     return status
 
 
 async def decided(session: Session, ask: Callable[[bool], Awaitable[T]], force: bool) -> T:
-    """What comes of `ask(force)`. Where the last validation has failed a person is asked whether to
-    go on; a script must have said so.
+    """Return `request(force)`, offering to force it if the nodes failed their last validation.
+
+    The offer is made only on a terminal and without --json. A script must pass `force`.
     """
     try:
         return await ask(force)
@@ -47,14 +47,14 @@ async def decided(session: Session, ask: Callable[[bool], Awaitable[T]], force: 
         if exc.code != VALIDATION_FAILED or session.call.as_json or not session.aloud.is_terminal:
             raise
         session.aloud.print(str(exc), markup=False, highlight=False, soft_wrap=True)
-        answer = await session.typed("Go on all the same? [y/N] ", lambda typed: [])
+        answer = await session.typed("Continue anyway? [y/N] ", lambda typed: [])
         if answer is None or answer.strip().lower() not in ("y", "yes"):
             raise
         return await ask(True)
 
 
 def not_validated(cluster: Data, only: str | None = None) -> str:
-    """A warning about nodes that nobody has validated before they came in; empty without any."""
+    """Return a warning about members that joined without validation, or "" if there are none."""
     nodes = [
         node["name"]
         for node in cluster["nodes"]
@@ -63,12 +63,13 @@ def not_validated(cluster: Data, only: str | None = None) -> str:
     if not nodes:
         return ""
     names = ", ".join(nodes)
-    return f"Never validated before they were taken in: {names}. hvlab validate tests all members."
+    return f"Joined without validation: {names}. Run hvlab validate to test all members."
 
 
 async def remove(session: Session) -> Data:
-    """Remove the cluster once all that keeps it is let go: its witness, its volumes, its disks. One
-    that has groups is left as it is. Ends when the nodes are free.
+    """Remove the cluster's witness, volumes and disks, then the cluster itself.
+
+    A cluster that still has groups is left unchanged. Returns once its nodes are free.
     """
     api, give_up_at = session.api, session.now() + REMOVED_WITHIN_S
     nodes = {row["name"] for row in await api.get("/nodes") if row["connected"]}
@@ -85,7 +86,7 @@ async def remove(session: Session) -> Data:
 
 
 async def _gave_way(session: Session, code: str) -> bool:
-    """Do something about what keeps the cluster; False if that is somebody's own business."""
+    """Try to clear the cause of refusal `code`. Return False if only the user can clear it."""
     try:
         match code:
             case "witness-remains":
@@ -108,11 +109,13 @@ async def _let_disks_go(session: Session) -> None:
 
 
 async def _until_free(session: Session, nodes: set[str]) -> None:
-    """Each begins a new life first, which belongs to nobody."""
+    """Wait until `nodes` are free. Each first starts a new incarnation outside any cluster."""
     give_up_at = session.now() + FREE_WITHIN_S
     first = session.at("").api
     while missing := nodes - set((await first.get("/status"))["available"]):
         if session.now() >= give_up_at:
             names = ", ".join(sorted(missing))
-            raise Inconclusive(f"the cluster is removed, and {names} did not come back yet")
+            raise Inconclusive(
+                f"the cluster was removed, but {names} did not become available in time"
+            )
         await session.rest()

@@ -1,6 +1,6 @@
-"""What cannot be taken back is done only for somebody who says so, at a terminal or in words.
+"""Confirmation of irreversible operations, by a prompt or by a flag.
 
-A script, or whoever reads --json, is not asked: it must have said it in the call.
+There is no prompt without a terminal or with --json, so scripts must pass the flag.
 """
 
 from cli.errors import BadWords
@@ -10,34 +10,39 @@ OATH = "no other node runs"
 
 
 def confirm(runner: CommandRunner, call: Call, yes: bool, what: str, name: str) -> None:
-    """Go on only with --yes, or if the person types `name`."""
+    """Raise UsageError unless --yes was given or the user types `name`."""
     if yes:
         return
-    answer = runner.typed(call, f"{what} Type {name} to go on:")
+    answer = runner.typed(call, f"{what} Type {name} to continue:")
     if answer is None:
-        raise BadWords(f"{what} Say --yes if that is meant")
+        raise BadWords(f"{what} Pass --yes to confirm")
     if answer != name:
-        raise BadWords(f"nothing was done: {answer!r} is not {name!r}")
+        raise BadWords(f"nothing was done: expected {name!r}, got {answer!r}")
 
 
 HALVES = (
-    "Two halves of a cluster that both run will destroy each other's data. Look at every other "
-    "node first, then swear that they are off by typing:"
+    "If two parts of a cluster run at once, they will destroy each other's data. Check that "
+    "every other node is off, then confirm by typing:"
 )
 DISK_OATH = "those nodes are off"
 WRITERS = (
-    "A node that still writes to this disk will destroy data. Look at every node that is to be "
-    "fenced first, then swear that they are off by typing:"
+    "A node that still writes to this disk will destroy data. Check that every node to be fenced "
+    "is off, then confirm by typing:"
 )
 
 
 def swear(
     runner: CommandRunner, call: Call, oath: str | None, words: str = OATH, warning: str = HALVES
 ) -> None:
-    """Go on only with the oath's very words."""
+    """Raise UsageError unless the user confirms with `phrase`, by --confirm or at a prompt.
+
+    Case, extra spaces and a final full stop are ignored.
+    """
     if oath is None:
         oath = runner.typed(call, f"{warning} {words}\n>")
         if oath is None:
-            raise BadWords(f'forcing needs an oath: say --confirm "{words}" if it is true')
+            raise BadWords(
+                f'forcing requires confirmation: pass --confirm "{words}" if that is true'
+            )
     if " ".join(oath.lower().split()).rstrip(".") != words:
-        raise BadWords(f'nothing was done: the oath is "{words}", not {oath!r}')
+        raise BadWords(f'nothing was done: expected the confirmation "{words}", got {oath!r}')

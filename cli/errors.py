@@ -1,11 +1,11 @@
-"""What goes wrong between a person and a cluster: one sentence each, and an exit code.
+"""CLI errors and their exit codes.
 
 ```text
-0  done
-1  the thing asked for failed or was refused
-2  the words of the call are off
-3  no lab, or no API to talk to
-4  inconclusive: it may or may not have happened
+0  success
+1  the operation failed or was refused
+2  usage error
+3  no lab or API found
+4  inconclusive: the operation may or may not have happened
 ```
 """
 
@@ -17,41 +17,41 @@ DONE, FAILED, OFF, NO_API, INCONCLUSIVE = 0, 1, 2, 3, 4
 
 
 class ShellError(Exception):
-    """The thing asked for was not done; its text is one sentence that a person can act on."""
+    """Base class of CLI errors. The message is one sentence that the user can act on."""
 
     exit_code: ClassVar[int] = FAILED
     code: str = "failed"
 
 
 class BadWords(ShellError):
-    """The words of the call are off; the sentence names which, and what would be right."""
+    """Invalid arguments. The message names the argument and what was expected."""
 
     exit_code = OFF
     code = "bad-words"
 
 
 class NoApi(ShellError):
-    """Nothing that speaks hvlab's API answers there, so nothing was done."""
+    """No hvlab API could be reached, so nothing was done."""
 
     exit_code = NO_API
     code = "no-api"
 
 
 class Inconclusive(ShellError):
-    """It may or may not have been done: look before asking again."""
+    """The operation may or may not have happened. Check before retrying."""
 
     exit_code = INCONCLUSIVE
     code = "inconclusive"
 
 
 class Interrupted(ShellError):
-    """The person did not want to wait any longer."""
+    """The user pressed Ctrl-C."""
 
     code = "interrupted"
 
 
 class Declined(ShellError):
-    """The cluster did not do it and said why; `body` is all of its answer."""
+    """The cluster refused the request. `body` is its full response."""
 
     def __init__(self, status: int, code: str, sentence: str, body: Mapping[str, Any]) -> None:
         super().__init__(sentence)
@@ -59,13 +59,13 @@ class Declined(ShellError):
 
 
 class BadRequest(Declined):
-    """The cluster could make no sense of a word of the call; the sentence names it."""
+    """The cluster rejected an argument as invalid (HTTP 422)."""
 
     exit_code = OFF
 
 
 def declined(status: int, code: str, message: str, body: Mapping[str, Any]) -> ShellError:
-    """The error for an answer of the API that is not a success."""
+    """Return the error for an unsuccessful API response."""
     if status == 422:
         return BadRequest(status, code, message, body)
     if status >= 500 and status != 503:
@@ -74,7 +74,7 @@ def declined(status: int, code: str, message: str, body: Mapping[str, Any]) -> S
 
 
 def as_data(error: Exception) -> dict[str, Any]:
-    """The error as `--json` prints it."""
+    """Return the error as `--json` prints it. Without a `code`, its class name supplies one."""
     words = re.findall("[A-Z][a-z]*", type(error).__name__)
     code = getattr(error, "code", "-".join(words).lower())
     return {"error": {"code": code, "message": str(error)}}

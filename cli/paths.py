@@ -1,4 +1,4 @@
-"""Where things are in the API: what a person calls a thing stays one step of its path."""
+"""Builds API paths so that a user-supplied name is always exactly one segment."""
 
 from urllib.parse import quote
 
@@ -8,12 +8,15 @@ NAME_CHARS_MAX = 64
 
 
 def path(*steps: str) -> str:
-    """The path of these steps; BadWords for one that would lead elsewhere than it says."""
+    """Quote and join `segments`.
+
+    Raises UsageError for an empty, overlong, unprintable or dot segment.
+    """
     for step in steps:
         readable = step.isprintable() and 0 < len(step) <= NAME_CHARS_MAX
         if not readable or step in (".", ".."):
             raise BadWords(
-                f"{step[:NAME_CHARS_MAX]!r} is no name: say which VM or node is meant, in 1 to "
-                f"{NAME_CHARS_MAX} printable characters"
+                f"invalid name {step[:NAME_CHARS_MAX]!r}: expected 1 to {NAME_CHARS_MAX} "
+                "printable characters, other than . and .."
             )
     return "".join(f"/{quote(step, safe='')}" for step in steps)

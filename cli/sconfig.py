@@ -1,4 +1,4 @@
-"""The menu by which a node is set up, with the numbers that `sconfig.cmd` of the field has."""
+"""The node configuration menu, numbered like `sconfig.cmd` of Windows Server 2008 R2."""
 
 from collections.abc import Awaitable, Callable, Mapping
 
@@ -8,31 +8,31 @@ from cli.session import Data, Session
 from cli.times import clock
 
 WIDTH = 44
-NOWHERE = "There are no domains and no accounts here: whoever reaches the API may do all."
-UPDATES = "A node runs the hvlab that started its lab: nothing is updated from here."
+NOWHERE = "hvlab has no domains or accounts: anyone who can reach the API has full access."
+UPDATES = "Nodes run the hvlab version that started their lab and cannot be updated here."
 POWER = (
-    "A lab's machines are switched from outside, like this: hvlab drain {node}, then "
-    "hvlab fault kill {node}; hvlab fault restart {node} starts it again, set up as it is."
+    "Nodes are powered off from outside: run hvlab drain {node}, then hvlab fault kill {node}. "
+    "hvlab fault restart {node} starts it again with the same configuration."
 )
 NOTHING: Mapping[int, str] = {
     1: NOWHERE,
-    2: "The lab's topology has called it {node}: write another name there, and start a new lab.",
+    2: "The name {node} comes from the lab's topology. Change it there and start a new lab.",
     3: NOWHERE,
     5: UPDATES,
     6: UPDATES,
-    7: "There is no screen to look at: hvlab shell has Enter-PSSession {node}.",
-    10: "Nobody logs on to a node here, so the menu comes only to who asks for it.",
+    7: "Nodes have no desktop. Use Enter-PSSession {node} in hvlab shell.",
+    10: "Nodes have no logon, so this menu appears only when you run hvlab sconfig.",
     13: POWER,
     14: POWER,
 }
-"""Entries that the field has, and why they do nothing here."""
+"""Windows menu entries that have no effect in hvlab, with the explanation to print."""
 
 REMOTE = {
     "MMC": "Allow MMC Remote Management",
     "PowerShell": "Enable Windows PowerShell",
     "Server Manager": "Allow Server Manager Remote Management",
 }
-"""The entries that turn a way of management on or off, by the words of the API for it."""
+"""Menu labels of the remote management methods, by their API names."""
 
 PROMPT = "Enter number to select an option:"
 YES_OR_NO = "(Y)es or (N)o:"
@@ -40,7 +40,7 @@ RULE = "=" * 64
 
 
 class Left(Exception):
-    """The person has gone, or no more answers come."""
+    """The user left the menu, or input ended."""
 
 
 def state(is_on: bool) -> str:
@@ -52,7 +52,7 @@ def entry(number: int, name: str, value: str = "") -> str:
 
 
 def menu(row: Data) -> str:
-    """The main menu, with how the node is set up now."""
+    """Render the main menu with the node's current configuration."""
     edition = row["edition"]
     title = "Hyper-V Configuration" if edition == "Hyper-V Server" else "Server Configuration"
     lines = (
@@ -77,7 +77,7 @@ def menu(row: Data) -> str:
 
 
 def remote_menu(row: Data) -> str:
-    """The ways to manage the node from elsewhere."""
+    """Render the remote management submenu."""
     on = row["remote_management"]
     lines = (
         *("", "Configure Remote Management", ""),
@@ -96,7 +96,7 @@ def listed(title: str, rows: Mapping[str, str]) -> str:
 
 
 class Menu:
-    """One conversation. `code` is the exit code: how the last thing ended that was asked for."""
+    """One interactive menu session. `code` is the exit code of the last action."""
 
     def __init__(self, session: Session, node: str) -> None:
         self.session, self.node = session, node
@@ -113,7 +113,7 @@ class Menu:
         }
 
     async def run(self) -> int:
-        """Until the person leaves, presses Ctrl-C, or the answers of a script end."""
+        """Run until the user exits, presses Ctrl-C, or input ends. Return the exit code."""
         try:
             while True:
                 self.row = await self.session.api.get(self.where)
@@ -139,20 +139,20 @@ class Menu:
         return answer.strip()
 
     async def chosen(self, last: int) -> int | None:
-        """The number of an entry; None if there is no such entry."""
+        """Prompt for an option from 1 to `last`. Return None if the answer is not one."""
         answer = await self.ask(PROMPT)
         if answer in map(str, range(1, last + 1)):
             return int(answer)
         if answer:
             self.code = OFF
-            self.say(f"{answer[:40]!r} is no entry: choose 1 to {last}.")
+            self.say(f"Invalid option {answer[:40]!r}: choose 1 to {last}.")
         return None
 
     async def agreed(self, question: str) -> bool:
         return (await self.ask(f"{question} {YES_OR_NO}")).lower() in ("y", "yes")
 
     async def change(self, body: Data, done: str) -> None:
-        """Have the node set up otherwise; what is refused is told, and the menu goes on."""
+        """Change the node's configuration. A refusal is printed, and the menu continues."""
         try:
             self.row = await self.session.api.patch(self.where, body)
         except ShellError as exc:
@@ -162,7 +162,7 @@ class Menu:
             self.code = DONE
             self.say(done)
 
-    # ---- the entries
+    # ---- menu entries
 
     async def clustering(self) -> None:
         has = self.row["failover_clustering"]
@@ -179,23 +179,23 @@ class Menu:
             if chosen == 5:
                 return
             if chosen == 4:
-                self.say(listed("Let in:", self.row["services"]))
+                self.say(listed("Allowed through the firewall:", self.row["services"]))
             elif chosen is not None:
                 await self.turn(list(REMOTE)[chosen - 1])
 
     async def turn(self, way: str) -> None:
         is_on = self.row["remote_management"][way]
         now, other = ("on", "off") if is_on else ("off", "on")
-        if await self.agreed(f"{way} is {now} for management from elsewhere. Turn it {other}?"):
+        if await self.agreed(f"Remote management with {way} is {now}. Turn it {other}?"):
             body = {"remote_management": {way: not is_on}}
-            await self.change(body, f"{way} is {other} now.")
+            await self.change(body, f"{way} is now {other}.")
 
     async def networks(self) -> None:
-        self.say(listed("Network adapters, as the topology has them:", self.row["addresses"]))
+        self.say(listed("Network adapters (set in the topology):", self.row["addresses"]))
 
     async def time(self) -> None:
         now = clock(self.session.wall())
-        self.say(f"It is {now}. hvlab fault clock lets the clock of a node run apart.")
+        self.say(f"The time is {now}. Use hvlab fault clock to make a node's clock drift.")
 
     async def leave(self) -> None:
         raise Left

@@ -1,4 +1,7 @@
-"""What a command sees of the world: the cluster's API, two consoles, and time that passes."""
+"""The interfaces through which a command reaches the API, the terminal and the clock.
+
+Also defines the options that all commands share. The implementations are in `cli.io`.
+"""
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
 from contextlib import AbstractContextManager
@@ -15,7 +18,7 @@ Data = dict[str, Any]
 
 @dataclass(frozen=True, slots=True)
 class Choice:
-    """`text` may take the place of the last `replaces` signs; `about` says what it is."""
+    """A completion: `text` replaces the last `replaces` characters, and `about` describes it."""
 
     text: str
     replaces: int
@@ -23,14 +26,14 @@ class Choice:
 
 
 Complete = Callable[[str], Sequence[Choice]]
-"""What may be typed next, behind what stands before the cursor."""
+"""Returns the completions for the text before the cursor."""
 
 Renderables = Sequence[rich.console.RenderableType]
 
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """What the options say that every command has."""
+    """The values of --json, --name and --api, which every command takes."""
 
     as_json: bool = False
     lab: str | None = None
@@ -38,7 +41,7 @@ class Call:
 
 
 class Api(Protocol):
-    """The cluster's HTTP API; each call raises a ShellError when the answer is no success."""
+    """The cluster's HTTP API. Each method raises CliError unless the response is a success."""
 
     async def get(self, path: str, **query: Any) -> Any: ...
 
@@ -51,21 +54,21 @@ class Api(Protocol):
     async def delete(self, path: str) -> Any: ...
 
     def events(self, after: int) -> AsyncIterator[Heard]:
-        """All that happens after the event of that index, for as long as somebody listens."""
+        """Stream the events after index `after` until the caller stops iterating."""
 
     def of(self, cluster: str) -> "Api":
-        """That of another cluster of the lab, by its name; empty: of the first one."""
+        """Return the API of the named cluster of the same lab; "" means the first."""
 
 
 class Interrupt(Protocol):
-    """How often the person has pressed Ctrl-C so far."""
+    """The number of times the user has pressed Ctrl-C."""
 
     @property
     def count(self) -> int: ...
 
 
 class Session(Protocol):
-    """One command's way to the cluster and to the person."""
+    """A command's access to the cluster and the user."""
 
     @property
     def api(self) -> Api: ...
@@ -75,82 +78,89 @@ class Session(Protocol):
 
     @property
     def aloud(self) -> rich.console.Console:
-        """Where progress and remarks go; what the command is about goes to `show`."""
+        """The console for progress and warnings. Results go to `show`."""
 
     def at(self, cluster: str) -> "Session":
-        """The same person at another cluster of the lab, by its name; empty: at the first one."""
+        """Return a session for the named cluster of the same lab; "" means the first."""
 
     def show(self, data: Any, people: Callable[[], Renderables]) -> None:
-        """Print the answer: `data` for a script, what `people` makes of it for a person."""
+        """Print the result: `data` with --json, otherwise what `render` returns."""
 
     def now(self) -> float:
-        """Seconds on a clock that only ever grows."""
+        """Return monotonic time in seconds."""
 
     def wall(self) -> float:
-        """Seconds since 1970, as the event log counts them."""
+        """Return Unix time in seconds, which is the event log's clock."""
 
     async def rest(self, seconds: float | None = None) -> None:
-        """Let time pass, by default as much as between two looks; Ctrl-C ends it early."""
+        """Sleep, by default for one poll interval. Ctrl-C ends the sleep early."""
 
     def read(self, file: str) -> str:
-        """The text of a file; OSError or UnicodeError where there is none."""
+        """Return the text of a file. Raises OSError or UnicodeError."""
 
     def write(self, file: str, text: str, append: bool) -> None:
-        """Put text into a file, behind what is there if it shall `append`; OSError if it cannot."""
+        """Write or append text to a file. Raises OSError."""
 
     async def typed(self, prompt: str, complete: Complete) -> str | None:
-        """A line of the person; None at the end of them, Interrupted where Ctrl-C drops it."""
+        """Read a line with history and completion.
+
+        Return None at end of input; raise Interrupted on Ctrl-C.
+        """
 
     async def asked(self, question: str) -> str | None:
-        """What is answered at the terminal or, by a script, through a pipe; None at the end of
-        that, Interrupted after Ctrl-C. What is printed reads as a conversation either way.
+        """Ask a question and read the answer from the terminal or a pipe.
+
+        Returns None at end of input and raises Interrupted on Ctrl-C. A piped answer is echoed, so
+        the output reads the same either way.
         """
 
     def meanwhile(self, work: Callable[[], object]) -> None:
-        """Do it in a thread while the person types: what is loaded then keeps nobody waiting."""
+        """Run `work` in a thread while the user types, for example to preload modules."""
 
     async def stoppable(self, work: Coroutine[Any, Any, None]) -> None:
-        """Do it; Ctrl-C ends it with Interrupted, and nothing else."""
+        """Run `work`. Ctrl-C cancels only this work, and raises Interrupted."""
 
     def interrupts(self) -> AbstractContextManager[Interrupt]:
-        """Inside, Ctrl-C is counted and ends nothing."""
+        """Return a context in which Ctrl-C is counted instead of ending the command."""
 
 
 Command = Callable[[Session], Awaitable[int]]
 
 
 class CommandRunner(Protocol):
-    """Who carries commands out: finds the lab, opens a session, ends with the exit code."""
+    """Runs commands: finds the lab, opens a session and exits with the command's code."""
 
     def run(self, call: Call, command: Command) -> None: ...
 
     def choose(self, cluster: str) -> None:
-        """Commands are about this cluster of the lab from now on, and not about the first one."""
+        """Direct later commands to this cluster of the lab instead of the first."""
 
     def typed(self, call: Call, question: str) -> str | None:
-        """What the person answers; None where nobody can be asked (a script, a pipe)."""
+        """Prompt the user. Return None if there is no terminal, or with --json."""
 
 
 def get_runner(context: typer.Context) -> CommandRunner:
-    """The desk that the program put into its context."""
+    """Return the runner stored in the root Typer context."""
     runner: CommandRunner = context.find_root().obj
     return runner
 
 
 def examples(*lines: str) -> str:
-    """The end of a command's help."""
+    """Format example command lines as a help epilog."""
     return "\n\n".join(("Examples:", *lines))
 
 
-Json = Annotated[bool, typer.Option("--json", help="Print data for scripts.")]
+Json = Annotated[bool, typer.Option("--json", help="Print the result as JSON.")]
 Lab = Annotated[
     str | None,
-    typer.Option("--name", metavar="LAB", help="Which lab; left out: the only running one."),
+    typer.Option("--name", metavar="LAB", help="Name of the lab. Default: the only running lab."),
 ]
-NoWait = Annotated[
-    bool, typer.Option("--no-wait", help="Return once it is decided, not once it is so.")
-]
+NoWait = Annotated[bool, typer.Option("--no-wait", help="Do not wait for completion.")]
 ApiUrl = Annotated[
     str | None,
-    typer.Option("--api", metavar="URL", help="The cluster's API; left out: $HVLAB_API, or a lab."),
+    typer.Option(
+        "--api",
+        metavar="URL",
+        help="URL of the cluster's API. Default: $HVLAB_API, or else the running lab.",
+    ),
 ]

@@ -1,4 +1,4 @@
-"""NAME=VALUE, as a person sets properties."""
+"""Parses NAME=VALUE arguments."""
 
 import re
 from collections.abc import Sequence
@@ -7,21 +7,26 @@ from typing import Any
 from cli.errors import BadWords
 
 TEXTS = {"description", "name"}
-"""What is a text even if it looks like a number."""
+"""Settings whose values stay strings even if they look like numbers."""
 
 WHOLE = re.compile(r"-?[0-9]{1,18}")
 
 
 def settings(words: Sequence[str], lists: Sequence[str] = ()) -> dict[str, Any]:
-    """All of them, or BadWords for the first that is none; those of `lists` hold names."""
+    """Parse NAME=VALUE arguments. Settings named in `lists` take comma-separated names.
+
+    Raises UsageError for a malformed or repeated setting.
+    """
     found: dict[str, Any] = {}
     many = {name.lower() for name in lists}
     for word in words:
         name, equals, value = word.partition("=")
         if not equals or not name:
-            raise BadWords(f"{word!r} sets nothing: write NAME=VALUE, such as SameSubnetDelay=500")
+            raise BadWords(
+                f"invalid setting {word!r}: expected NAME=VALUE, such as SameSubnetDelay=500"
+            )
         if name.lower() in (known.lower() for known in found):
-            raise BadWords(f"{name} is set twice: say once what it shall be")
+            raise BadWords(f"{name} is set twice: give it only once")
         if name.lower() in TEXTS:
             found[name] = value
         else:

@@ -1,4 +1,4 @@
-"""Server-sent events out of bytes, however the network sliced them."""
+"""An incremental parser for server-sent events."""
 
 from dataclasses import dataclass
 
@@ -7,7 +7,7 @@ LINE_BYTES_MAX = 1024 * 1024
 
 @dataclass(frozen=True, slots=True)
 class Heard:
-    """One event of the stream; `id` is empty where the stream gave none."""
+    """One server-sent event. `id` is empty if the stream gave none."""
 
     event: str
     id: str
@@ -15,11 +15,11 @@ class Heard:
 
 
 class StreamTooLong(ValueError):
-    """A line of the stream does not end where a line must."""
+    """A line of the stream exceeds LINE_BYTES_MAX."""
 
 
 class EventReader:
-    """Cuts the stream of one connection into events. Comments, which keep it alive, are dropped."""
+    """Splits one connection's bytes into events, dropping keep-alive comments."""
 
     def __init__(self) -> None:
         self._rest = b""
@@ -27,10 +27,10 @@ class EventReader:
         self._data: list[str] = []
 
     def feed(self, piece: bytes) -> list[Heard]:
-        # A carriage return may be the last byte of a piece and its newline the next one's first.
+        # Split on LF only, because a CRLF may be divided between two chunks.
         *lines, self._rest = (self._rest + piece).split(b"\n")
         if len(self._rest) > LINE_BYTES_MAX:
-            raise StreamTooLong(f"a line of the event stream has over {LINE_BYTES_MAX} bytes")
+            raise StreamTooLong(f"a line of the event stream exceeds {LINE_BYTES_MAX} bytes")
         heard = (self._line(line.removesuffix(b"\r").decode(errors="replace")) for line in lines)
         return [event for event in heard if event is not None]
 

@@ -1,4 +1,4 @@
-"""Looking until something is so: a VM is online, an attempt has ended."""
+"""Polls the API until a VM, group, node or operation reaches a state."""
 
 from collections.abc import Callable
 from typing import Any
@@ -8,25 +8,28 @@ from cli.paths import path
 from cli.session import Data, Session
 
 LONELY_S = 60.0
-"""So long a coordinator may be away before nobody waits for it any more."""
+"""How long a command keeps polling while no coordinator answers."""
 
 WAIT_S = 120.0
 
 
 class VmFailed(ShellError):
-    """The VM will not get into the state that was waited for."""
+    """The VM will not reach the expected state."""
 
     code = "vm-failed"
 
 
 class GroupFailed(ShellError):
-    """The group will not get into the state that was waited for."""
+    """The group will not reach the expected state."""
 
     code = "group-failed"
 
 
 async def until_vm(session: Session, vm: str, state: str, within_s: float = WAIT_S) -> Data:
-    """The VM once it is in `state`; VmFailed if it never will be, Inconclusive if it takes long."""
+    """Wait until the VM is in `state` and return its row.
+
+    Raises VmFailed if it fails, and Inconclusive on timeout.
+    """
     give_up_at = session.now() + within_s
     said = ""
     while True:
@@ -34,10 +37,10 @@ async def until_vm(session: Session, vm: str, state: str, within_s: float = WAIT
         if now["state"] == state:
             return now
         if now["state"] == "Failed":
-            raise VmFailed(f"{vm} is Failed, not {state}{why(now)}: hvlab events tells the story")
+            raise VmFailed(f"{vm} is Failed instead of {state}{why(now)}: see hvlab events")
         if session.now() >= give_up_at:
             raise Inconclusive(
-                f"{vm} is still {now['state']} after {within_s:g} s: look again later"
+                f"{vm} is still {now['state']} after {within_s:g} s: check again later"
             )
         line = now.get("reason") or f"{now['state']} on {now.get('node') or 'no node'}"
         if line != said and not session.call.as_json:
@@ -53,15 +56,13 @@ async def until_group(
     also: Callable[[Data], bool] = lambda row: True,
     within_s: float = WAIT_S,
 ) -> Data:
-    """The group once it is in `state` and `also` holds of it."""
+    """Wait until the group is in `state` and `condition` is true of its row. Return the row."""
 
     def is_so(now: Data) -> bool:
         if now["state"] == state and also(now):
             return True
         if now["state"] == "Failed" != state:
-            raise GroupFailed(
-                f"{group} is Failed, not {state}{why(now)}: hvlab events tells the story"
-            )
+            raise GroupFailed(f"{group} is Failed instead of {state}{why(now)}: see hvlab events")
         return False
 
     def what(now: Data) -> str:
@@ -77,26 +78,29 @@ async def until_row(
     what: Callable[[Data], str],
     within_s: float = WAIT_S,
 ) -> Data:
-    """The row at `where` once it is so; if that takes long Inconclusive, with what it is still."""
+    """Poll `url_path` until `is_done` accepts the row, and return the row.
+
+    On timeout, raises Inconclusive with the text from `describe`.
+    """
     give_up_at = session.now() + within_s
     while True:
         now: Data = await session.api.get(where)
         if is_so(now):
             return now
         if session.now() >= give_up_at:
-            raise Inconclusive(f"{what(now)} after {within_s:g} s{why(now)}: look again later")
+            raise Inconclusive(f"{what(now)} after {within_s:g} s{why(now)}: check again later")
         await session.rest()
 
 
 def why(row: Data) -> str:
-    """The reason that the row gives, in brackets; nothing if it gives none."""
+    """Return the row's reason in parentheses, or "" if it has none."""
     return f" ({row['reason'].rstrip('.')})" if row.get("reason") else ""
 
 
 async def until_node(
     session: Session, node: str, states: tuple[str, ...], within_s: float = WAIT_S
 ) -> Data:
-    """The node once it is in one of these states."""
+    """Wait until the node is in one of `states` and return its row."""
 
     def what(now: Data) -> str:
         return f"{node} is still {now['state']}"
@@ -106,7 +110,10 @@ async def until_node(
 
 
 async def patiently(session: Session, where: str, since: float) -> Any:
-    """What the API says, or None while nobody answers; a coordinator may be away for a while."""
+    """GET `url_path`, or return None if no coordinator answers.
+
+    Raises NoApi once OUTAGE_TIMEOUT_S have passed since `since`.
+    """
     try:
         return await session.api.get(where)
     except NoApi:
@@ -118,9 +125,10 @@ async def patiently(session: Session, where: str, since: float) -> Any:
 async def follow(
     session: Session, where: str, is_over: Callable[[Data], bool], stop: str, what: str
 ) -> Data:
-    """The row at `where` once it `is_over`, which is asked of each one and may show it.
+    """Poll `url_path` until `is_over` accepts the row, and return the row.
 
-    Ctrl-C posts to `stop`, a second one lets `what` go on unseen (Interrupted).
+    `is_over` sees every row and may display progress. The first Ctrl-C posts to `cancel_path`; a
+    second raises Interrupted and leaves the operation running.
     """
     cancelling = False
     heard_at = session.now()
@@ -132,7 +140,7 @@ async def follow(
                 if is_over(row):
                     return row
             if presses.count > 1:
-                raise Interrupted(f"{what} goes on without being watched")
+                raise Interrupted(f"stopped waiting; {what} continues in the background")
             if presses.count and not cancelling:
                 cancelling = True
                 await cancel(session, stop)
@@ -140,8 +148,8 @@ async def follow(
 
 
 async def cancel(session: Session, stop: str) -> None:
-    """Ask for the end of it; too late is fine, since its row says how it ended."""
-    session.aloud.print("Cancelling; Ctrl-C again stops watching.", markup=False)
+    """Request cancellation. A refusal is only printed, since the row reports the outcome."""
+    session.aloud.print("Cancelling. Press Ctrl-C again to stop waiting.", markup=False)
     try:
         await session.api.post(stop)
     except (Declined, Inconclusive) as exc:

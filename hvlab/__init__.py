@@ -1,4 +1,4 @@
-"""A failover cluster with live migration that tests can start, break and ask.
+"""A failover cluster with live migration that tests can start, break and inspect.
 
 ```python
 from hvlab import Lab
@@ -8,7 +8,7 @@ async with Lab(nodes=3) as lab:
     assert (await lab.migrate("sql01", to="node2")).outcome == "completed"
 ```
 
-With pytest the fixtures `lab` and `cluster` are there by themselves:
+Installing hvlab also provides the pytest fixtures `lab` and `cluster`. See
 docs/how-to/testing-your-cluster.md.
 """
 

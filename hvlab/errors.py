@@ -1,35 +1,38 @@
-"""What goes wrong between a test and a lab; each error says whether it may have been done."""
+"""The errors that a `Lab` raises. Each says whether the operation may still have happened."""
 
 from typing import ClassVar
 
 
 class LabError(Exception):
-    """Something asked of a lab was not done; the text is one sentence that a person can act on."""
+    """An operation on a lab failed. The message is one sentence that the user can act on."""
 
     definite: ClassVar[bool] = True
-    """It had no effect and never will, so it may be asked again. False: look first."""
+    """True if the operation had no effect and never will, so a retry is safe.
+
+    If False, check first.
+    """
 
     def __init__(self, sentence: str, code: str = "") -> None:
         super().__init__(sentence)
         self.code = code
-        """A stable word for scripts, such as `node-busy`; docs/reference/api.md has those of the
-        cluster.
+        """A stable error code, such as `node-busy`. docs/reference/api.md lists the cluster's
+        codes.
         """
 
 
 class Refused(LabError):
-    """The cluster, or the command, does not do that; it says why."""
+    """The cluster or the command refused the operation. The message says why."""
 
 
 class Unreachable(LabError):
-    """Nobody was there who could be asked."""
+    """The lab or its API could not be reached."""
 
 
 class Inconclusive(LabError):
-    """The answer was lost or never came: it may have been done."""
+    """The response was lost or timed out, so the operation may have happened."""
 
     definite = False
 
 
 class NotSeen(AssertionError):
-    """What a test expected of the cluster did not come in time; says what was there instead."""
+    """`Lab.expect` timed out. The message shows the last state that was seen."""

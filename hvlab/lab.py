@@ -1,4 +1,4 @@
-"""A lab of real processes that lives as long as a test needs it."""
+"""`Lab`: a cluster of real processes that lives as long as a test needs it."""
 
 import asyncio
 import contextlib
@@ -31,7 +31,7 @@ nodes: {{{nodes}}}
 
 
 class Lab:
-    """A cluster to migrate in and to hurt. It ends with the context, or with this program.
+    """A cluster for testing migrations and faults. It stops when the context or this process exits.
 
     ```python
     async with Lab(nodes=3) as lab:
@@ -40,10 +40,10 @@ class Lab:
         await lab.expect(lambda cluster: cluster.vms["sql01"].node != "node1")
     ```
 
-    Its nodes are node1, node2 and so on, and one that is silent for 2.5 s is dead. Or `topology`
-    says all of it: a file, its text, or the name of one that comes with hvlab. `fabric` is what
-    makes the networks; `relay` lets wires be cut on the usual one, too. Without an event loop,
-    `with` does the same.
+    The nodes are named node1, node2 and so on, and a node is declared down after 2.5 s without
+    heartbeats. For any other setup, pass `topology`: a file path, YAML text, or the name of a
+    bundled topology. `fabric` selects how the networks are implemented. `relay` enables link faults
+    on the default fabric too. Outside an event loop, use a plain `with`.
     """
 
     def __init__(
@@ -56,7 +56,9 @@ class Lab:
         _command: Command | None = None,
     ) -> None:
         if nodes is not None and topology is not None:
-            raise ValueError("a topology says how many nodes there are: leave nodes out")
+            raise ValueError(
+                "pass either nodes or topology, not both: a topology defines its own nodes"
+            )
         count = 3 if nodes is None else nodes
         names = (f"node{number}: {{memory: 1GiB}}" for number in range(1, count + 1))
         self._topology = os.fspath(topology or OF_NODES.format(nodes=", ".join(names)))
@@ -64,16 +66,16 @@ class Lab:
         self._lent, self._command = _command, _command or Command()
         self._api = Api(())
         self.name = f"lab-{secrets.token_hex(4)}"
-        """What the command calls it: `hvlab status --name NAME`, while a test is being debugged."""
+        """The lab's name, for use while debugging a test: `hvlab status --name NAME`."""
 
         self.api = ""
-        """URL of its HTTP API; a script under test finds the cluster by it, as `HVLAB_API`."""
+        """The URL of the HTTP API. Pass it as `HVLAB_API` to a script under test."""
 
         self.nodes: tuple[str, ...] = ()
-        """The names of its nodes."""
+        """The names of the nodes."""
 
         self.logs = Path()
-        """The folder of its programs' logs; it goes with the lab."""
+        """The folder of the process logs. It is deleted with the lab."""
 
     def __enter__(self) -> Self:
         try:
@@ -108,7 +110,7 @@ class Lab:
         try:
             await asyncio.to_thread(self._end)
         except asyncio.CancelledError:
-            self._end()  # who is in a hurry waits all the same, so that nothing stays behind
+            self._end()  # finish the cleanup even when cancelled, so that nothing is left running
             raise
 
     def _start(self) -> None:
@@ -127,11 +129,11 @@ class Lab:
         if self._lent is None:
             self._command.end()
             return
-        with contextlib.suppress(LabError):  # there is none, or it ends with the command
+        with contextlib.suppress(LabError):  # it never started, or stops with the command
             self._command.ask("down", "--name", self.name)
 
     async def run(self, *words: str, **options: str | float | bool | None) -> Any:
-        """What a command of `hvlab` answers with `--json`; `hvlab --help` says which there are.
+        """Run an `hvlab` command with `--json` and return its parsed output. See `hvlab --help`.
 
         ```python
         await lab.run("drain", "node1")
@@ -143,8 +145,9 @@ class Lab:
         )
 
     async def fault(self, kind: str, target: str, **options: str | float | bool | None) -> None:
-        """Hurt a node, the coordinator, the san, or wires, as `hvlab fault` does; returns once the
-        fault has taken effect.
+        """Inject a fault into a node, the coordinator, the SAN or a link, like `hvlab fault`.
+
+        Returns once the fault has taken effect.
 
         ```python
         await lab.fault("kill", "node1")
@@ -163,8 +166,9 @@ class Lab:
         within_s: float = WITHIN_S,
         **more: Any,
     ) -> Vm:
-        """A new VM, once it is online. `more` are further fields of `POST /vms` in
-        docs/reference/api.md.
+        """Create a VM and return it once it is online. Raises `Refused` if it fails to start.
+
+        `more` holds further fields of `POST /vms`; see docs/reference/api.md.
 
         ```python
         vm = await lab.create_vm("sql01", "64MiB", workload="hotspot:rate=50MB/s,set=16MiB")
@@ -181,7 +185,7 @@ class Lab:
         return vm
 
     async def vm(self, name: str) -> Vm:
-        """The VM as it is now.
+        """Return the VM's current state.
 
         ```python
         assert (await lab.vm("sql01")).node == "node2"
@@ -192,8 +196,11 @@ class Lab:
     async def migrate(
         self, vm: str, to: str | None = None, *, within_s: float = 120.0, **how: Any
     ) -> Migration:
-        """Move a running VM; how that went, also if it failed. `how` are further fields of
-        `POST /vms/{vm}/migrate` in docs/reference/api.md. `Refused` if it may not begin.
+        """Live-migrate a VM and return the result, even if the migration failed.
+
+        Raises `Refused` if it cannot start, and `Inconclusive` if it is still running after
+        `within_s`. `how` holds further fields of `POST /vms/{vm}/migrate`; see
+        docs/reference/api.md.
 
         ```python
         moved = await lab.migrate("sql01", to="node2", verify="full")
@@ -204,16 +211,18 @@ class Lab:
         begun = await self._api.post(f"/vms/{quote(vm, safe='')}/migrate", asked)
         number, give_up_at = begun["attempt"], asyncio.get_running_loop().time() + within_s
         while True:
-            with contextlib.suppress(Unreachable):  # the coordinator may be dead by intent
+            with contextlib.suppress(Unreachable):  # the test may have killed the coordinator
                 record = await self._api.get(f"/attempts/{number}")
                 if record["outcome"] is not None and record["ended_at"] is not None:
                     return read(Migration, record)
             if asyncio.get_running_loop().time() >= give_up_at:
-                raise Inconclusive(f"migration {number} of {vm} goes on after {within_s:g} s")
+                raise Inconclusive(
+                    f"migration {number} of {vm} is still running after {within_s:g} s"
+                )
             await asyncio.sleep(LOOK_EVERY_S)
 
     async def state(self) -> ClusterState:
-        """The cluster as it is now.
+        """Return the cluster's current state.
 
         ```python
         assert (await lab.state()).nodes["node1"].state == "Up"
@@ -224,8 +233,9 @@ class Lab:
     async def expect(
         self, holds: Callable[[ClusterState], object], within_s: float = WITHIN_S
     ) -> ClusterState:
-        """Wait until `holds` is true of the cluster; its state then. Else `NotSeen`, which fails
-        the test and says what was there instead.
+        """Wait until `holds(state)` is true, and return that state.
+
+        On timeout, raises `NotSeen`, which fails the test and shows the last state.
 
         ```python
         await lab.expect(lambda cluster: cluster.nodes["node1"].state == "Down", within_s=10)
@@ -242,12 +252,13 @@ class Lab:
                 if holds(seen):
                     return seen
             if asyncio.get_running_loop().time() >= give_up_at:
-                raise NotSeen(f"not within {within_s:g} s; the last that was seen: {seen}")
+                raise NotSeen(f"condition not met within {within_s:g} s; last state: {seen}")
             await asyncio.sleep(LOOK_EVERY_S)
 
     async def events(self, *, after: int = 0, **filters: str | int) -> list[Event]:
-        """The event log behind the index `after`, oldest first. `filters` are those of `GET /log`
-        in docs/reference/api.md.
+        """Return the events after index `after`, oldest first.
+
+        `filters` are the parameters of `GET /log`; see docs/reference/api.md.
 
         ```python
         assert [event.node for event in await lab.events(id=1135)] == ["node1"]
@@ -258,7 +269,7 @@ class Lab:
 
 
 def _options(given: Mapping[str, str | float | bool | None]) -> list[str]:
-    """As the command wants them: what is False or None is left out."""
+    """Convert keyword options to command-line flags, omitting those that are False or None."""
     words: list[str] = []
     for name, value in given.items():
         if value is not None and value is not False:

@@ -1,6 +1,6 @@
-"""The pytest plugin: two fixtures that are labs, and a marker that says what they are like.
+"""The pytest plugin: the `lab` and `cluster` fixtures, and the `hvlab` marker that configures them.
 
-The fixtures themselves are no coroutines, so pytest-asyncio takes them in either of its modes.
+The fixtures are synchronous, so they work in both modes of pytest-asyncio.
 """
 
 import contextlib
@@ -13,7 +13,10 @@ import pytest
 from hvlab.io.command import Command
 from hvlab.lab import Lab
 
-MARKER = "hvlab(nodes=3, topology=..., fabric=..., relay=False): what `lab` and `cluster` are like"
+MARKER = (
+    "hvlab(nodes=3, topology=..., fabric=..., relay=False): configure the `lab` and `cluster` "
+    "fixtures"
+)
 USED = pytest.StashKey[list[tuple[Lab, pytest.TempPathFactory]]]()
 FAILED = pytest.StashKey[bool]()
 
@@ -26,14 +29,14 @@ def pytest_configure(config: pytest.Config) -> None:
 def pytest_runtest_makereport(
     item: pytest.Item,
 ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """The logs of a lab in which a test failed are kept, and its report says where."""
+    """Save the logs of a failed test's labs, and add their location to the report."""
     report = yield
     if report.failed:
         item.stash[FAILED] = True
         for lab, folders in item.stash.get(USED, []):
-            if lab.logs.is_dir():  # else it has ended, and its logs were kept before
+            if lab.logs.is_dir():  # otherwise it has stopped, and its logs were saved earlier
                 kept = shutil.copytree(lab.logs, folders.mktemp(lab.name) / "logs")
-                report.sections.append((f"logs of {lab.name}", f"kept in {kept}"))
+                report.sections.append((f"logs of {lab.name}", f"saved in {kept}"))
     return report
 
 
@@ -41,7 +44,7 @@ def pytest_runtest_makereport(
 def lab(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory, _command: Command
 ) -> Iterator[Lab]:
-    """A lab of this test alone, which may do to it whatever it wants."""
+    """A lab dedicated to this test, which may change or break it freely."""
     with _made(_wish(request), _command) as lab:
         _use(request, lab, tmp_path_factory)
         yield lab
@@ -51,8 +54,9 @@ def lab(
 def cluster(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory, _shared: "Shared"
 ) -> Iterator[Lab]:
-    """A lab that tests share, one after the other: each leaves it as it was. It is started anew
-    after a test that failed, and where another one is wanted.
+    """A lab shared by consecutive tests, each of which must leave it as it found it.
+
+    It is restarted after a failed test, and when a test's marker asks for a different lab.
     """
     lab = _shared.lab(_wish(request))
     _use(request, lab, tmp_path_factory)
@@ -63,7 +67,9 @@ def cluster(
 
 @pytest.fixture(scope="session")
 def _command() -> Iterator[Command]:
-    """Starts all labs of this process: the first takes seconds, the others what they need."""
+    """The process that starts all labs of this session, so that only the first pays the import
+    time.
+    """
     command = Command()
     yield command
     command.end()
@@ -77,7 +83,9 @@ def _shared(_command: Command) -> Iterator["Shared"]:
 
 
 class Shared:
-    """The one lab that the fixture `cluster` gives to whoever wants one like it."""
+    """Holds the lab behind the `cluster` fixture and reuses it while the marker's arguments
+    match.
+    """
 
     def __init__(self, command: Command) -> None:
         self._command = command
@@ -97,10 +105,10 @@ class Shared:
 
 
 def _wish(request: pytest.FixtureRequest) -> Mapping[str, Any]:
-    """What the marker nearest to the test says."""
+    """Return the keyword arguments of the test's closest `hvlab` marker."""
     marker = request.node.get_closest_marker("hvlab")
     if marker is not None and marker.args:
-        raise pytest.UsageError(f"the marker hvlab wants names: {MARKER}")
+        raise pytest.UsageError(f"the hvlab marker takes only keyword arguments: {MARKER}")
     return {} if marker is None else dict(marker.kwargs)
 
 
@@ -108,7 +116,7 @@ def _made(wish: Mapping[str, Any], command: Command) -> Lab:
     try:
         return Lab(**wish, _command=command)
     except (TypeError, ValueError) as exc:
-        raise pytest.UsageError(f"the marker hvlab is off ({exc}): {MARKER}") from exc
+        raise pytest.UsageError(f"invalid hvlab marker ({exc}): {MARKER}") from exc
 
 
 def _use(request: pytest.FixtureRequest, lab: Lab, folders: pytest.TempPathFactory) -> None:

@@ -1,4 +1,4 @@
-"""What a lab says of its cluster, as values. They have the words of the command's `--json`."""
+"""Immutable snapshots of a cluster. The field names match the CLI's `--json` output."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, fields
@@ -23,29 +23,29 @@ class Node:
 
 @dataclass(frozen=True, slots=True)
 class Vm:
-    """A virtual machine, where it runs now."""
+    """A virtual machine and the node that it is on."""
 
     name: str
     state: str
-    """`Online` once its guest may run; `Offline`, `Failed`, and what lies between."""
+    """`Online` once its guest may run; otherwise `Offline`, `Failed` or a transitional state."""
 
     node: str
     epoch: int
-    """Grows with every owner and every restart."""
+    """Increases with every change of owner and every restart."""
 
     steps: int
-    """What its guest has done so far; 0 again after a cold start."""
+    """The number of steps that the guest has executed. A cold start resets it to 0."""
 
     address: str
-    """Where clients find its guest; empty if it answers none."""
+    """The address at which clients reach the guest; empty if it serves no clients."""
 
     reason: str
-    """Why it failed, or waits."""
+    """Why the VM failed or is waiting."""
 
 
 @dataclass(frozen=True, slots=True)
 class Migration:
-    """How one live migration went."""
+    """The result of one live migration."""
 
     attempt: int
     vm: str
@@ -57,22 +57,22 @@ class Migration:
     reason: str
     total_s: float | None
     blackout_s: float | None
-    """How long the guest stood still."""
+    """How long the guest was paused."""
 
     wire_bytes: int
     verified: bool | None
-    """Both memories were compared and were the same; None: they were not compared."""
+    """Whether source and target memory matched; None if they were not compared."""
 
     rounds: tuple[Mapping[str, Any], ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """A line of the cluster's event log."""
+    """An entry in the cluster's event log."""
 
     index: int
     at: float
-    """Seconds since 1970."""
+    """Unix time in seconds."""
 
     id: int
     level: str
@@ -85,10 +85,10 @@ class Event:
 
 @dataclass(frozen=True, slots=True)
 class ClusterState:
-    """The cluster at one moment."""
+    """A snapshot of the cluster."""
 
     leader: str | None
-    """The coordinator that decides; None while none does."""
+    """The leading coordinator; None while there is no leader."""
 
     has_quorum: bool
     nodes: Mapping[str, Node]
@@ -100,13 +100,13 @@ class ClusterState:
             f"{vm.name} {vm.state} on {vm.node}{f' ({vm.reason})' if vm.reason else ''}"
             for vm in self.vms.values()
         )
-        leads = f"{self.leader} leads" if self.leader else "nobody leads"
+        leads = f"leader {self.leader}" if self.leader else "no leader"
         quorum = "quorum" if self.has_quorum else "no quorum"
         return f"{leads}, {quorum}; nodes: {nodes or 'none'}; VMs: {vms or 'none'}"
 
 
 def read(kind: type[Value], data: Mapping[str, Any]) -> Value:
-    """The value in an answer, which may have more fields than are known here."""
+    """Build a `kind` from an API response, ignoring unknown fields."""
     known = {field.name: data[field.name] for field in fields(kind)}
     return kind(**{key: tuple(x) if isinstance(x, list) else x for key, x in known.items()})
 

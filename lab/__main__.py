@@ -1,10 +1,10 @@
-"""All that `hvlab` can do: the shell's commands, and those that need the lab's own machine."""
+"""The full `hvlab` program: the commands of `cli`, plus those that need the lab's machine."""
 
 import functools
 
 import typer
 
-from cli.app import FAMILIES as SHELL_FAMILIES
+from cli.app import FAMILIES as CLI_MODULES
 from cli.app import build
 from cli.errors import ShellError
 from cli.io import runner
@@ -12,7 +12,7 @@ from lab.commands.labs import find_api
 from lab.errors import LabError
 
 FAMILIES = {
-    **SHELL_FAMILIES,
+    **CLI_MODULES,
     "lab.commands.labs": ("up", "down", "logs", "schema"),
     "lab.commands.batch": ("batch",),
     "lab.commands.faults": ("fault",),
@@ -32,7 +32,7 @@ FAMILIES = {
 
 @functools.cache
 def program(word: str = "") -> typer.Typer:
-    """The commands of `hvlab`: all, or those of the families that `word` belongs to."""
+    """Build the program with only the modules of `command`, or with all if it is unknown."""
     return build(word, FAMILIES)
 
 

@@ -1,8 +1,7 @@
-"""A cluster of real processes for tests and measurements: started, formed, asked, and ended."""
+"""Starts, drives and stops a cluster of real processes, for tests and benchmarks."""
 
-import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Callable, Collection
+from collections.abc import AsyncIterator, Collection
 from dataclasses import dataclass
 from typing import Any
 
@@ -40,9 +39,10 @@ def topology_of(
     clock: str = "",
     more: str = "",
 ) -> Topology:
-    """So many nodes on the three networks of the guide, with clocks as fast as asked.
+    """Build a topology with `nodes` nodes on the three networks of the live migration guide.
 
-    `more` are further lines of the file, such as `coordinators: 2`.
+    `delay` and `threshold` set the heartbeat timing. `more` holds extra YAML lines, such as
+    `coordinators: 2`.
     """
     words = [f"memory: {memory}"]
     words += [f"kept: {kept}"] if kept else []
@@ -64,7 +64,10 @@ def topology_of(
 
 @dataclass
 class Cluster:
-    """A formed cluster, driven over its HTTP API. What waits raises LabError when it waits long."""
+    """A formed cluster, driven through its HTTP API.
+
+    Methods that wait raise LabError on timeout.
+    """
 
     lab: LabRecord
     api: Client
@@ -87,7 +90,9 @@ class Cluster:
         *,
         within_s: float = PATIENCE_S,
     ) -> Data:
-        """The VM, Online; with a guest that has begun to work, if it is one that works."""
+        """Create a VM and wait until it is Online and, unless it is idle, its guest has made
+        progress.
+        """
         asked = {"name": name, "memory": memory, "node": node, "workload": workload, "fill": fill}
         await self.api.post("/vms", {**asked, "seed": 7})
         steps = 0 if workload != "idle" else -1
@@ -96,21 +101,25 @@ class Cluster:
     async def online(
         self, name: str, steps: int = -1, *, off: str = "", within_s: float = PATIENCE_S
     ) -> Data:
-        """The VM once it is Online on another node than `off` and has done more than `steps`."""
+        """Wait until the VM is Online on a node other than `not_on` and has done more than `steps`
+        steps.
+        """
 
-        async def look() -> Data | None:
+        async def probe() -> Data | None:
             row = await self.vm(name)
             good = row["state"] == "Online" and row["node"] != off and row["steps"] > steps
             return row if good else None
 
-        return await until(f"{name} did not get to work", look, within_s)
+        return await until(f"{name} did not come online and make progress", probe, within_s)
 
     async def migrate(self, vm: str, to: str, verify: str = "off") -> int:
-        """The number of the attempt. On a busy host the link of a node that is Up may be broken for
-        a moment: then it is asked again, as the refusal says.
+        """Start a migration and return its attempt number.
+
+        Retries on `node-unreachable`: on a busy host, the control link of a node that is Up can
+        drop briefly.
         """
 
-        async def begun() -> int | None:
+        async def try_start() -> int | None:
             try:
                 body = await self.api.post(f"/vms/{vm}/migrate", {"to": to, "verify": verify})
             except Declined as exc:
@@ -119,7 +128,7 @@ class Cluster:
                 raise
             return int(body["attempt"])
 
-        return await until(f"{to} did not take {vm}", begun)
+        return await until(f"the migration of {vm} to {to} was not accepted", try_start)
 
     async def attempt(self, number: int) -> Data:
         row: Data = await self.api.get(f"/attempts/{number}")
@@ -128,45 +137,42 @@ class Cluster:
     async def ended(
         self, number: int, within_s: float = PATIENCE_S, every_s: float = LOOK_EVERY_S
     ) -> Data:
-        """The record of an attempt, once both ends of it are closed."""
+        """Wait until source and target have both closed the attempt, and return its record."""
 
-        async def look() -> Data | None:
+        async def probe() -> Data | None:
             row = await self.attempt(number)
             return row if row["ended_at"] is not None else None
 
-        return await until(f"attempt {number} did not end", look, within_s, every_s)
+        return await until(f"attempt {number} did not end", probe, within_s, every_s)
 
     async def copying(self, number: int, pages: int = 0) -> Data:
-        """The attempt once its pages travel, `pages` of them or more are sent, and none decided."""
+        """Wait until the attempt is copying memory and has sent at least `pages` pages.
 
-        async def look() -> Data | None:
+        Raises LabError if it ends first.
+        """
+
+        async def probe() -> Data | None:
             row = await self.attempt(number)
             if row["outcome"] is not None:
-                raise LabError(f"attempt {number} ended before it was to be hurt: {row['reason']}")
+                raise LabError(
+                    f"attempt {number} ended before the fault could be injected: {row['reason']}"
+                )
             live = row["live"] or {}
             going = live.get("step") in ("S5", "S6") and live["pages_sent"] >= pages
             return row if going else None
 
-        return await until(f"attempt {number} did not copy", look)
+        return await until(f"attempt {number} did not start copying", probe)
 
     async def until_node(self, name: str, state: str, within_s: float = PATIENCE_S) -> Data:
-        async def look() -> Data | None:
+        async def probe() -> Data | None:
             row = await self.node(name)
             return row if row["state"] == state else None
 
-        return await until(f"{name} was not {state}", look, within_s)
+        return await until(f"{name} did not become {state}", probe, within_s)
 
     async def events(self) -> list[Data]:
         rows: list[Data] = await self.api.get("/log", after=0, limit=1000)
         return rows
-
-
-async def again_and_again(look: Callable[[], None], seconds: float) -> None:
-    """Look for so long, some fifty times a second."""
-    give_up_at = asyncio.get_running_loop().time() + seconds
-    while asyncio.get_running_loop().time() < give_up_at:
-        look()
-        await asyncio.sleep(LOOK_EVERY_S)
 
 
 @contextlib.asynccontextmanager
@@ -177,8 +183,9 @@ async def running(
     fabric: Fabric = ANY_PORT,
     spares: Collection[str] = (),
 ) -> AsyncIterator[Cluster]:
-    """A lab of `topology`, formed of all nodes but `spares`, on ports of the kernel's choice unless
-    another fabric is given; it ends with the context.
+    """Start a lab and form its cluster from all nodes except `spares`. Stop it on exit.
+
+    The default fabric is loopback, on ephemeral ports.
     """
     record = await start_lab(topology, home, fabric, programs or Programs())
     try:

@@ -1,8 +1,7 @@
-"""The pictures of docs/concepts/architecture.md, printed from the code: `python -m lab.diagrams
-[FILE]`.
+"""Generates the diagrams of docs/concepts/architecture.md: `python -m lab.diagrams [FILE]`.
 
-Without a file it prints them all. With one it renews, in that file, what stands between a line
-`<!-- printed: NAME -->` and the line `<!-- end -->`.
+Without a file, prints all of them. With one, replaces the text between each `<!-- printed: NAME
+-->` line and the following `<!-- end -->` line.
 """
 
 import itertools
@@ -66,7 +65,10 @@ def in_mermaid(diagram: str) -> str:
 
 
 def drawn(moves: Iterable[Move], first: str, last: str) -> str:
-    """A state diagram; a second colon in a line would end its label, so conditions get brackets."""
+    """Render a state diagram.
+
+    Conditions go in parentheses, because a second colon ends a Mermaid label.
+    """
     shown = (Move(move.was, _bracketed(move.on), move.now) for move in moves)
     return in_mermaid(mermaid(shown, first, last))
 
@@ -76,7 +78,7 @@ def _bracketed(label: str) -> str:
     return f"{event} ({condition})" if colon else event
 
 
-# ---- The coordinator's side of an attempt, by feeding every event to every state
+# ---- The coordinator's attempt states, found by feeding every event to every state
 
 
 def _words() -> tuple[Word, ...]:
@@ -126,7 +128,7 @@ def attempt_events() -> tuple[machine.Event, ...]:
 
 
 def attempt_moves() -> Iterator[Move]:
-    """Every move to another state that `migrations.step` makes, with what it orders."""
+    """Yield each distinct state transition of `step`, labelled with its event and actions."""
     seen = set[Move]()
     for state, event in itertools.product(attempt_states(), attempt_events()):
         after, orders = machine.step(state, event)
@@ -140,11 +142,11 @@ def attempt_moves() -> Iterator[Move]:
 
 def attempt() -> str:
     lines = drawn(attempt_moves(), "Reserving", "Settled")
-    ends = "    Settled --> [*] : both ends have ended / WriteClosed\n"
+    ends = "    Settled --> [*] : source and target have finished / WriteClosed\n"
     return lines.replace("    Settled --> [*]\n", f"    [*] --> Reconciling : a new leader\n{ends}")
 
 
-# ---- The states of a node, by asking the coordinator's own rule
+# ---- Node states, found by evaluating the coordinator's own rule
 
 
 def _member(name: str) -> Member:
@@ -152,7 +154,7 @@ def _member(name: str) -> Member:
 
 
 def _scene(is_member: bool, is_linked: bool, is_heard: bool, is_paused: bool) -> CoreState:
-    """A cluster of two nodes; what is asked about is `a`."""
+    """Build the state of a two-node cluster in which node `a` has the given properties."""
     scene = CoreState(CoordinatorConfig(lab="lab", leader="coordinator"), now=0.0)
     votes = VoteConfig(1, ((NodeName("a"), 1), (NodeName("b"), 1)))
     members = (_member("a"), _member("b")) if is_member else (_member("b"),)
@@ -181,10 +183,10 @@ def _scene(is_member: bool, is_linked: bool, is_heard: bool, is_paused: bool) ->
 
 
 def node() -> str:
-    """A row for each of all cases."""
+    """Render a table of a node's state for every combination of conditions."""
     lines = [
-        "| in the view that holds | its control link stands | another member hears it"
-        " | state | state if paused |",
+        "| in the committed view | control link is up | another member receives its heartbeats | "
+        "state | state if paused |",
         "|---|---|---|---|---|",
     ]
     for member, linked, heard in itertools.product((True, False), repeat=3):
@@ -196,12 +198,12 @@ def node() -> str:
     return "\n".join(lines) + "\n"
 
 
-# ---- What enumerations say of themselves
+# ---- Tables of enum members and their descriptions
 
 
 def sentences(kind: type[Phase] | type[Verdict], title: str) -> str:
     rows = [f"| {member.name} | {member.value} |" for member in kind]
-    return "\n".join([f"| {title} | what it means |", "|---|---|", *rows]) + "\n"
+    return "\n".join([f"| {title} | meaning |", "|---|---|", *rows]) + "\n"
 
 
 PICTURES: Mapping[str, Callable[[], str]] = {
@@ -215,7 +217,10 @@ PICTURES: Mapping[str, Callable[[], str]] = {
 
 
 def renewed(text: str) -> str:
-    """`text` with every printed block as the code has it now; KeyError names an unknown one."""
+    """Return `text` with every generated block regenerated.
+
+    Raises KeyError for an unknown block.
+    """
     return BLOCK.sub(lambda block: f"{block[1]}{PICTURES[block[2]]()}{block[4]}", text)
 
 

@@ -1,41 +1,47 @@
-"""What goes wrong with a lab: one sentence each, and the exit code that the command ends with."""
+"""Lab errors and their exit codes.
+
+The class names determine the `--json` error codes, so they are fixed.
+"""
 
 from typing import ClassVar
 
 
 class LabError(Exception):
-    """The thing asked of a lab failed or was refused; its text is one sentence to act on."""
+    """A lab operation failed or was refused.
+
+    The message is one sentence that the user can act on.
+    """
 
     exit_code: ClassVar[int] = 1
 
 
 class TopologyError(LabError):
-    """A topology file is off; the sentence names file and line, and what would be right."""
+    """A topology is invalid. The message names the file, the line and the remedy."""
 
     exit_code = 2
 
 
 class UnknownFabric(LabError):
-    """Nothing of that name makes networks; the sentence says what does."""
+    """No fabric has this name. The message lists the valid ones."""
 
     exit_code = 2
 
 
 class UnknownNode(LabError):
-    """The lab has no node of that name; the sentence says which it has."""
+    """The lab has no node of this name. The message lists its nodes."""
 
     exit_code = 2
 
 
 class NoSuchLab(LabError):
-    """There is no lab of that name; the sentence says which there are."""
+    """No lab has this name. The message lists the running labs."""
 
     exit_code = 3
 
 
 class LabRunning(LabError):
-    """A lab of that name runs already, or is being started."""
+    """A lab of this name is already running or starting."""
 
 
 class StartFailed(LabError):
-    """A program ended before it was ready, or took too long; nothing of the start is left."""
+    """A process exited or timed out before it was ready. The partial lab has been removed."""

@@ -1,17 +1,17 @@
-"""Where labs live on disk: one private folder for each, with what is needed to find and end it.
+"""The labs' state on disk: one private folder for each, with what is needed to find and stop it.
 
 ```text
-HOME/labs/NAME/lab.json        what runs, with pid and start time of each process
-               topology.yaml   what it was made of
-               logs/NAME.log   what each process printed
-               coordinator/    (or c1/, c2/, ...) and nodes/NODE/: the state folders of the programs
-               clocks/, witness/   how clocks run, and the witness of its quorum, if it has them
-               etcd/NAME/      the data of its etcd, if it has one
-               san/            the LUNs and the write log of its san, if it has one
-               relay.json      the addresses of its relay, if it has one, and relay.sock to ask it
-               chap.json       what its initiators prove who they are with, if they have to
-HOME/netns/TAG.json            what the fabric netns has made, until it is gone
-HOME/failed/NAME/              the logs of the last start that failed
+HOME/labs/NAME/lab.json        its processes, with the pid and start time of each
+               topology.yaml   the topology that it was started from
+               logs/NAME.log   each process's output
+               coordinator/    (or c1/, c2/, ...) and nodes/NODE/: the processes' state folders
+               clocks/, witness/   clock rates and the quorum witness, if any
+               etcd/NAME/      etcd data, if any
+               san/            the SAN's LUNs and write log, if any
+               relay.json      the relay's addresses, if any; relay.sock is its control socket
+               chap.json       the initiators' CHAP credentials, if any
+HOME/netns/TAG.json            what the netns fabric has created and not yet removed
+HOME/failed/NAME/              the logs of the last failed start
 ```
 """
 
@@ -34,20 +34,20 @@ FORMAT = 1
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ProgramRecord:
-    """A program that was started, and how to start it again."""
+    """A started process and the information needed to restart it."""
 
     name: str
     pid: int
     start_time: int
     addresses: dict[str, str]
-    """Network to address."""
+    """Its address on each network."""
 
     argv: tuple[str, ...]
     ready: dict[str, Any]
-    """What its ready line said: ports, and an agent's tracker."""
+    """The contents of its ready line: ports and, for an agent, its dirty-page tracker."""
 
     namespace: str = ""
-    """The network namespace that it lives in; empty: that of who started it."""
+    """Its network namespace; empty if that is its parent's."""
 
     @property
     def process(self) -> Process:
@@ -61,10 +61,10 @@ class NodeRecord(ProgramRecord):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CoordinatorRecord(ProgramRecord):
-    """A coordinator, which starts again on the same ports."""
+    """A coordinator. It restarts on the same ports."""
 
     control: tuple[str, ...]
-    """ADDR:PORT of its control links."""
+    """The ADDR:PORT endpoints on which it accepts control links."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -78,18 +78,18 @@ class StoreRecord(ProgramRecord):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SanRecord(ProgramRecord):
-    """The lab's san, which starts again on the same ports."""
+    """The lab's SAN. It restarts on the same ports."""
 
     portals: tuple[str, ...]
-    """ADDR:PORT of each."""
+    """The ADDR:PORT of each iSCSI portal."""
 
     target: str
-    """The name that initiators log in to."""
+    """The iSCSI target name."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RelayRecord(ProgramRecord):
-    """What the lab's networks go through on which something is to happen, and clients of VMs."""
+    """The relay, which carries shaped or faultable networks and proxies the VMs' clients."""
 
     networks: tuple[str, ...]
 
@@ -99,25 +99,25 @@ Program = TypeVar("Program", NodeRecord, CoordinatorRecord, StoreRecord, SanReco
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LabRecord:
-    """A lab that was started. Kept in lab.json, so that every later command finds it."""
+    """A started lab. Stored in lab.json, where later commands find it."""
 
     name: str
     fabric: str
     api: str
-    """URL of the HTTP API; empty while the lab is being started."""
+    """The URL of the HTTP API; empty while the lab is starting."""
 
     state_dir: Path
     boot_id: str
     nodes: tuple[NodeRecord, ...]
     coordinators: tuple[CoordinatorRecord, ...]
     stores: tuple[StoreRecord, ...] = ()
-    """The members of its etcd, where several coordinators share one."""
+    """The etcd members, if the coordinators share an etcd."""
 
     sans: tuple[SanRecord, ...] = ()
-    """Its san, if it has one."""
+    """The SAN, if any."""
 
     relays: tuple[RelayRecord, ...] = ()
-    """Its relay, if it has one."""
+    """The relay, if any."""
 
     @property
     def topology_path(self) -> Path:
@@ -125,13 +125,13 @@ class LabRecord:
 
     @property
     def processes(self) -> tuple[Process, ...]:
-        # The san goes last: who ends would wait for disks that are gone; and all may be reached
-        # through the relay.
+        # In shutdown order. The SAN comes late, or exiting processes would wait for missing disks.
+        # The relay comes last, because any traffic may pass through it.
         programs = (*self.nodes, *self.coordinators, *self.stores, *self.sans, *self.relays)
         return tuple(program.process for program in programs)
 
     def witness_path(self, name: str) -> Path:
-        """The folder that stands for the witness `name`, apart from those of the nodes."""
+        """Return the folder that serves as witness `name`, outside the nodes' folders."""
         return witness_path(self.state_dir, name)
 
     def node(self, name: str) -> NodeRecord:
@@ -141,22 +141,22 @@ class LabRecord:
         return self._named(name, "coordinator", self.coordinators)
 
     def store(self, name: str) -> StoreRecord:
-        return self._named(name, "member of etcd", self.stores)
+        return self._named(name, "etcd member", self.stores)
 
     @property
     def san(self) -> SanRecord:
         if not self.sans:
-            raise UnknownNode(f"lab {self.name!r} has no san: its topology names none")
+            raise UnknownNode(f"lab {self.name!r} has no SAN: its topology does not define one")
         return self.sans[0]
 
     @property
     def relay_socket(self) -> Path:
-        """Where its relay is asked, and told what to do to the wires."""
+        """The relay's control socket, for queries and link faults."""
         return self.state_dir / "relay.sock"
 
     @property
     def san_dir(self) -> Path:
-        """The state folder of its san."""
+        """The SAN's state folder."""
         return self.state_dir / "san"
 
     def _named(self, name: str, kind: str, programs: Sequence[Program]) -> Program:
@@ -167,15 +167,15 @@ class LabRecord:
         raise UnknownNode(f"lab {self.name!r} has no {kind} {name!r}: it has {known}")
 
     def log_path(self, name: str) -> Path:
-        """Where the node or coordinator `name` logs to."""
+        """Return the log file of process `name`."""
         return self.state_dir / "logs" / f"{name}.log"
 
     def is_running(self) -> bool:
-        """Whether any of its processes still runs; a lab of which none does is stale."""
+        """Return whether any of its processes is still running. If none is, the lab is stale."""
         return self.boot_id == boot_id() and any(runs(process) for process in self.processes)
 
     def public(self) -> dict[str, Any]:
-        """The answer of `hvlab up --json`."""
+        """Return the output of `hvlab up --json`."""
         return {
             "lab": self.name,
             "fabric": self.fabric,
@@ -219,7 +219,7 @@ def witness_path(state_dir: Path, name: str) -> Path:
 
 
 def write_record(record: LabRecord) -> None:
-    """Replace the lab's lab.json in one step: a reader sees the old one or the new one, whole."""
+    """Replace lab.json atomically."""
     data = {"format": FORMAT, **dataclasses.asdict(record), "state_dir": str(record.state_dir)}
     path = record.state_dir / "lab.json"
     draft = path.with_suffix(".json.new")
@@ -232,7 +232,7 @@ def write_record(record: LabRecord) -> None:
 
 
 def update_record(record: LabRecord, change: Callable[[LabRecord], LabRecord]) -> LabRecord:
-    """Change lab.json as it is by now, so that two commands at once lose nothing; the result."""
+    """Apply `change` to the current lab.json under a lock, and return the result."""
     with locked(record.state_dir / "lab.lock"):
         changed = change(read_record(record.state_dir) or record)
         write_record(changed)
@@ -240,12 +240,12 @@ def update_record(record: LabRecord, change: Callable[[LabRecord], LabRecord]) -
 
 
 def read_record(folder: Path) -> LabRecord | None:
-    """The record in a lab's folder; None if it has none, LabError if it cannot be understood."""
+    """Read a lab's record. Return None if there is none; raise LabError if it is unreadable."""
     path = folder / "lab.json"
     try:
         data = json.loads(path.read_text(encoding="utf-8"))
         if data.pop("format") != FORMAT:
-            raise ValueError("it is of another version")
+            raise ValueError("unsupported format version")
         nodes = tuple(NodeRecord(**_tuples(node)) for node in data.pop("nodes"))
         coordinators = tuple(CoordinatorRecord(**_tuples(c)) for c in data.pop("coordinators"))
         stores = tuple(StoreRecord(**_tuples(store)) for store in data.pop("stores", ()))
@@ -265,7 +265,7 @@ def read_record(folder: Path) -> LabRecord | None:
         return None
     except (OSError, ValueError, KeyError, TypeError, AttributeError) as exc:
         raise LabError(
-            f"cannot read {path} ({exc}): end its processes by hand, then remove {folder}"
+            f"cannot read {path} ({exc}): stop the lab's processes manually, then remove {folder}"
         ) from exc
 
 
@@ -275,7 +275,7 @@ def _tuples(data: dict[str, Any]) -> dict[str, Any]:
 
 @contextlib.contextmanager
 def locked(path: Path, *, wait: bool = True) -> Iterator[bool]:
-    """Hold the lock file `path`; yields False if `wait` is off and another process holds it."""
+    """Hold the lock file `path`. With `wait=False`, yields False if another process holds it."""
     with path.open("a", encoding="utf-8") as file:
         try:
             fcntl.flock(file, fcntl.LOCK_EX | (0 if wait else fcntl.LOCK_NB))
@@ -286,30 +286,30 @@ def locked(path: Path, *, wait: bool = True) -> Iterator[bool]:
 
 
 class Home:
-    """The folder of all labs of one person."""
+    """The folder that holds all of one user's labs."""
 
     def __init__(self, root: Path) -> None:
         self.root = root.absolute()
 
     @classmethod
     def from_env(cls, env: Mapping[str, str]) -> "Home":
-        """$HVLAB_HOME, or hvlab in the person's state folder."""
+        """Use $HVLAB_HOME, or else `hvlab` in the user's XDG state folder."""
         if given := env.get("HVLAB_HOME"):
             return cls(Path(given).expanduser())
-        # The XDG specification wants a relative path ignored.
+        # The XDG specification says to ignore a relative path.
         state = Path(env.get("XDG_STATE_HOME", ""))
         return cls((state if state.is_absolute() else Path.home() / ".local/state") / "hvlab")
 
     @classmethod
     def of(cls, record: LabRecord) -> "Home":
-        """The home that a lab lives in."""
+        """Return the home that contains this lab."""
         return cls(record.state_dir.parent.parent)
 
     def folder(self, name: str) -> Path:
         return self.root / "labs" / name
 
     def labs(self) -> tuple[LabRecord, ...]:
-        """Every lab with a readable record, running or stale, by name."""
+        """Return every lab with a readable record, running or stale, sorted by name."""
         records = []
         folder = self.root / "labs"
         for child in sorted(folder.iterdir()) if folder.is_dir() else ():
@@ -322,7 +322,7 @@ class Home:
         return tuple(record for record in self.labs() if record.is_running())
 
     def lab(self, name: str | None = None) -> LabRecord:
-        """The lab of that name, or the only running one; NoSuchLab says which there are."""
+        """Return the named lab, or the only running one. Raises NoSuchLab otherwise."""
         running = self.running()
         if name is not None:
             record = read_record(self.folder(name)) if "/" not in name else None
@@ -332,25 +332,30 @@ class Home:
             return running[0]
         known = ", ".join(record.name for record in running)
         if name is None and known:
-            raise NoSuchLab(f"several labs run: choose one with --name: {known}")
-        asked = f"there is no lab {name!r}" if name is not None else "no lab runs"
+            raise NoSuchLab(f"several labs are running; choose one with --name: {known}")
+        asked = f"there is no lab {name!r}" if name is not None else "no lab is running"
         raise NoSuchLab(f"{asked}: {f'running: {known}' if known else 'start one with hvlab up'}")
 
     @contextlib.contextmanager
     def starting(self, name: str) -> Iterator[Path]:
-        """Hold the name for a start, with an empty folder; a failed start leaves only its logs."""
+        """Reserve `name` and yield an empty folder for the lab.
+
+        A failed start leaves only its logs.
+        """
         folder = self.folder(name)
         for ours in (self.root, folder.parent, self.root / "locks"):
             self.private(ours)
         with contextlib.ExitStack() as stack:
             with self.guarded():
                 if not stack.enter_context(locked(self.start_lock(name), wait=False)):
-                    raise LabRunning(f"lab {name!r} is being started by another command: wait")
+                    raise LabRunning(
+                        f"lab {name!r} is being started by another command: wait for it to finish"
+                    )
             record = read_record(folder)
             if record is not None and record.is_running():
                 raise LabRunning(
-                    f"lab {name!r} is already running: end it with hvlab down --name {name}, "
-                    "or start this one under another --name"
+                    f"lab {name!r} is already running: stop it with hvlab down --name {name}, or "
+                    "choose another --name"
                 )
             self.forget(name)
             self.private(folder)
@@ -364,12 +369,12 @@ class Home:
 
     @contextlib.contextmanager
     def guarded(self) -> Iterator[None]:
-        """One command at a time decides here which names and addresses are taken."""
+        """Hold the lock that serialises the allocation of lab names and addresses."""
         with locked(self.root / "home.lock"):
             yield
 
     def is_starting(self, name: str) -> bool:
-        """Whether a command is starting that lab right now; to be asked while `guarded`."""
+        """Return whether a command is starting this lab. Call it while holding `lock`."""
         with locked(self.start_lock(name), wait=False) as free:
             return not free
 
@@ -377,7 +382,7 @@ class Home:
         return self.root / "locks" / f"{name}.lock"
 
     def forget(self, name: str) -> None:
-        """Remove a lab's folder; its processes must have ended."""
+        """Remove a lab's folder. Its processes must have exited."""
         shutil.rmtree(self.folder(name), ignore_errors=True)
 
     def failed_logs(self, name: str) -> Path:
@@ -391,10 +396,10 @@ class Home:
             (self.folder(name) / "logs").rename(kept)
 
     def private(self, folder: Path) -> None:
-        """Make a folder that only this person reads; LabError says why it cannot be."""
+        """Create a folder that only this user can read. Raises LabError on failure."""
         try:
             folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         except OSError as exc:
             raise LabError(
-                f"cannot make {folder} ({exc.strerror}): set HVLAB_HOME to a folder you can write"
+                f"cannot create {folder} ({exc.strerror}): set HVLAB_HOME to a writable folder"
             ) from exc

@@ -1,15 +1,17 @@
-"""Where the command `hvlab` begins."""
+"""The entry point of the `hvlab` command."""
 
 import gc
 
 YOUNG_OBJECTS = 200_000
-"""So many may come before somebody looks for garbage among them. What a command loads is half of
-it, and none: looking through it takes an eighth of the time until the shell has its prompt.
+"""The garbage collector's generation 0 threshold.
+
+A command's imports allocate about half this many objects, none of them garbage. Scanning them would
+take an eighth of the time until `hvlab shell` shows its prompt.
 """
 
 
 def main() -> None:
     gc.set_threshold(YOUNG_OBJECTS)
-    from lab.__main__ import main as carry_out
+    from lab.__main__ import main as run
 
-    carry_out()
+    run()

@@ -1,4 +1,4 @@
-"""`hvlab cluster`: what the cluster is, and the properties that it lives by."""
+"""`hvlab cluster show`, `get` and `set`: the cluster's properties."""
 
 from typing import Annotated
 
@@ -6,12 +6,13 @@ import typer
 
 from cli.commands import clusters
 from cli.errors import DONE, BadWords
-from cli.render import cluster as boards
+from cli.render import cluster as views
 from cli.session import ApiUrl, Call, Data, Json, Lab, Session, examples, get_runner
 from cli.settings import settings
 
 cluster = typer.Typer(
-    no_args_is_help=True, help="The cluster and its properties, by their names in the field."
+    no_args_is_help=True,
+    help="Manage clusters and their properties, which have their Windows names.",
 )
 
 
@@ -21,26 +22,24 @@ async def properties(session: Session) -> list[Data]:
 
 
 def chosen(rows: list[Data], names: list[str]) -> list[Data]:
-    """The rows of these names, whatever their capitals; BadWords for a name that is none."""
+    """Return the rows for `names`, ignoring case. Raises UsageError for an unknown name."""
     known = {row["name"].lower(): row for row in rows}
     for name in names:
         if name.lower() not in known:
-            raise BadWords(
-                f"there is no property {name!r}: hvlab cluster show lists those that there are"
-            )
+            raise BadWords(f"unknown property {name!r}: hvlab cluster show lists all properties")
     return [known[name.lower()] for name in names]
 
 
 @cluster.command(epilog=examples("hvlab cluster show", "hvlab cluster show --json"))
 def show(ctx: typer.Context, as_json: Json = False, lab: Lab = None, api: ApiUrl = None) -> None:
-    """Show the cluster and all its properties with their ranges."""
+    """Show the cluster and all its properties, with their defaults and ranges."""
 
     async def command(session: Session) -> int:
         status = await session.api.get("/status")
         rows = await properties(session)
         facts = {key: status.get(key) for key in ("cluster", "cluster_id", "leader", "term")}
         data = {**facts, "properties": {row["name"]: row["value"] for row in rows}}
-        session.show(data, lambda: boards.cluster(status, rows))
+        session.show(data, lambda: views.cluster(status, rows))
         return DONE
 
     get_runner(ctx).run(Call(as_json, lab, api), command)
@@ -51,12 +50,15 @@ def show(ctx: typer.Context, as_json: Json = False, lab: Lab = None, api: ApiUrl
 )
 def get(
     ctx: typer.Context,
-    names: Annotated[list[str], typer.Argument(metavar="NAME...", help="Properties.")],
+    names: Annotated[
+        list[str],
+        typer.Argument(metavar="NAME...", help="Property names, as listed by hvlab cluster show."),
+    ],
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Print properties: their values, or with --json all that is known of them."""
+    """Print property values. With --json, include each default, range and description."""
 
     async def command(session: Session) -> int:
         rows = chosen(await properties(session), names)
@@ -76,13 +78,13 @@ def get(
 def set_properties(
     ctx: typer.Context,
     words: Annotated[
-        list[str], typer.Argument(metavar="NAME=VALUE...", help="Properties and their values.")
+        list[str], typer.Argument(metavar="NAME=VALUE...", help="Properties and their new values.")
     ],
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Set properties, all or none: one that is out of range changes nothing."""
+    """Set properties atomically: if one value is invalid, nothing changes."""
     body = settings(words)
 
     async def command(session: Session) -> int:

@@ -1,4 +1,4 @@
-"""`hvlab cluster list`, `create` and `remove`: the clusters of a lab as a whole."""
+"""`hvlab cluster list`, `create` and `remove`."""
 
 from typing import Annotated
 
@@ -7,19 +7,19 @@ import typer
 from cli import clusters
 from cli.confirmation import confirm
 from cli.errors import DONE
-from cli.render import cluster as boards
+from cli.render import cluster as views
 from cli.session import ApiUrl, Call, Data, Json, Lab, Session, examples, get_runner
 
 
 def list_all(
     ctx: typer.Context, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
 ) -> None:
-    """List the clusters of the lab, and the nodes that belong to none."""
+    """List the lab's clusters, and the nodes that are in no cluster."""
 
     async def command(session: Session) -> int:
         rows: list[Data] = await session.api.get("/clusters")
         free = (await session.api.get("/status"))["available"]
-        session.show({"clusters": rows, "free": free}, lambda: boards.clusters(rows, free))
+        session.show({"clusters": rows, "free": free}, lambda: views.clusters(rows, free))
         return DONE
 
     get_runner(ctx).run(Call(as_json, lab, api), command)
@@ -27,18 +27,22 @@ def list_all(
 
 def create(
     ctx: typer.Context,
-    name: Annotated[str, typer.Argument(metavar="NAME", help="What to call it.")],
+    name: Annotated[str, typer.Argument(metavar="NAME", help="Name of the new cluster.")],
     nodes: Annotated[
-        list[str] | None, typer.Argument(metavar="[NODE]...", help="Left out: all free nodes.")
+        list[str] | None,
+        typer.Argument(
+            metavar="[NODE]...", help="Member nodes. Default: all nodes that are in no cluster."
+        ),
     ] = None,
     force: Annotated[
-        bool, typer.Option("--force", help="Although their last validation has failed.")
+        bool,
+        typer.Option("--force", help="Proceed even if the nodes failed their last validation."),
     ] = False,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Form a cluster of nodes that belong to none, beside those that there are."""
+    """Create a cluster from nodes that are in no cluster. A lab can have several."""
 
     async def command(session: Session) -> int:
         async def ask(force: bool) -> Session:
@@ -49,7 +53,7 @@ def create(
         if not as_json and (warning := clusters.not_validated(row)):
             session.aloud.print(warning, markup=False, highlight=False, soft_wrap=True)
         members = ", ".join(node["name"] for node in row["nodes"])
-        session.show(row, lambda: [f"The cluster {row['name']} is formed of {members}."])
+        session.show(row, lambda: [f"Created cluster {row['name']} with {members}."])
         return DONE
 
     get_runner(ctx).run(Call(as_json, lab, api), command)
@@ -57,32 +61,33 @@ def create(
 
 def remove(
     ctx: typer.Context,
-    name: Annotated[str, typer.Argument(metavar="NAME", help="The cluster.")],
+    name: Annotated[str, typer.Argument(metavar="NAME", help="Name of the cluster.")],
     yes: Annotated[
-        bool, typer.Option("--yes", help="Do not ask; scripts and --json must say it.")
+        bool,
+        typer.Option("--yes", help="Skip the confirmation. Required in scripts and with --json."),
     ] = False,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Remove a cluster that has no groups any more; its nodes belong to none then.
+    """Remove a cluster that has no groups, and free its nodes.
 
-    Disks and volumes leave it first, with all that is on them.
+    Its disks and volumes are removed from the cluster first, along with their contents.
     """
     call = Call(as_json, lab, api)
-    confirm(get_runner(ctx), call, yes, f"The cluster {name} would be gone for good.", name)
+    confirm(get_runner(ctx), call, yes, f"This permanently removes cluster {name}.", name)
 
     async def command(session: Session) -> int:
         data = await clusters.remove(session.at(name))
         free = ", ".join(data["free"])
-        session.show(data, lambda: [f"The cluster {data['cluster']} is gone; free are {free}."])
+        session.show(data, lambda: [f"Removed cluster {data['cluster']}. Free nodes: {free}."])
         return DONE
 
     get_runner(ctx).run(call, command)
 
 
 def add_to(cluster: typer.Typer) -> None:
-    """Enter them into the family `hvlab cluster`."""
+    """Register these commands in the `hvlab cluster` group."""
     cluster.command("list", epilog=examples("hvlab cluster list"))(list_all)
     cluster.command(
         epilog=examples("hvlab cluster create C2 node3 node4", "hvlab --cluster C2 status")

@@ -6,42 +6,47 @@ import typer
 
 from cli.errors import DONE, FAILED, BadWords, Declined, ShellError
 from cli.paths import path
-from cli.render import storage as boards
+from cli.render import storage as views
 from cli.session import ApiUrl, Call, Data, Json, Lab, NoWait, Session, examples, get_runner
 from cli.waiting import until_row
 
-Volume = Annotated[str, typer.Argument(metavar="VOLUME", help="The volume, such as Volume1.")]
-Switch = Annotated[str, typer.Argument(metavar="on|off", help="What it shall be.")]
+Volume = Annotated[
+    str, typer.Argument(metavar="VOLUME", help="Name of the volume, such as Volume1.")
+]
+Switch = Annotated[str, typer.Argument(metavar="on|off", help="The new state.")]
 
-csv = typer.Typer(no_args_is_help=True, help="Cluster Shared Volumes: enable, add, move, check.")
+csv = typer.Typer(no_args_is_help=True, help="Manage Cluster Shared Volumes (CSV).")
 
 
 class NotAdded(ShellError):
-    """The disk stayed what it was."""
+    """The disk did not become a volume."""
 
     code = "not-added"
 
 
 def switched(word: str) -> bool:
     if word.lower() not in ("on", "off"):
-        raise BadWords(f"{word!r} is neither on nor off: say one of them")
+        raise BadWords(f"invalid value {word!r}: expected on or off")
     return word.lower() == "on"
 
 
 async def settled(session: Session, name: str, no_wait: bool) -> Data:
-    """The volume, once its owner serves it and nothing of it moves; with `no_wait` as it is now."""
+    """Wait until the volume is online and not moving, unless `no_wait`. Return its row."""
 
     def is_so(row: Data) -> bool:
         return no_wait or (row["state"] != "offline" and not row["moving_to"])
 
     def what(row: Data) -> str:
-        return f"{name} is still {boards.state(row)}"
+        return f"{name} is still {views.state(row)}"
 
     return await until_row(session, path("volumes", name), is_so, what)
 
 
 async def added(session: Session, name: str, disk: str, no_wait: bool) -> Data:
-    """The volume, once it is online; or why its disk is in Available Storage again."""
+    """Wait for a new volume to come online.
+
+    Raises NotAdded if its disk returns to Available Storage.
+    """
     try:
         return await settled(session, name, no_wait)
     except Declined as error:
@@ -55,13 +60,17 @@ async def added(session: Session, name: str, disk: str, no_wait: bool) -> Data:
 def enable(
     ctx: typer.Context,
     root: Annotated[
-        str | None, typer.Option(help="The folder that all nodes have them in.")
+        str | None,
+        typer.Option(
+            help="Folder in which every node mounts the volumes. Default: the SharedVolumesRoot "
+            "property."
+        ),
     ] = None,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Enable shared volumes for the cluster: once, and for good; the second time is harmless."""
+    """Enable Cluster Shared Volumes. This cannot be undone; repeating it is harmless."""
 
     async def command(session: Session) -> int:
         body: dict[str, Any] = {"EnableSharedVolumes": "Enabled"}
@@ -70,7 +79,7 @@ def enable(
         rows = await session.api.patch("/cluster/properties", body)
         found = {row["name"]: row["value"] for row in rows}
         data = {"enabled": True, "root": found["SharedVolumesRoot"]}
-        text = f"Cluster Shared Volumes are enabled, in {data['root']} on every node."
+        text = f"Cluster Shared Volumes are enabled, under {data['root']} on every node."
         session.show(data, lambda: [text])
         return DONE
 
@@ -81,22 +90,23 @@ def enable(
 def show(
     ctx: typer.Context,
     name: Annotated[
-        str | None, typer.Argument(metavar="[VOLUME]", help="Left out: all of them.")
+        str | None,
+        typer.Argument(metavar="[VOLUME]", help="Name of the volume. Default: list all volumes."),
     ] = None,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Show all volumes, or one with how each node reaches it."""
+    """List all volumes, or show one and how each node accesses it."""
 
     async def command(session: Session) -> int:
         if name is not None:
             row = await session.api.get(path("volumes", name))
-            session.show(row, lambda: boards.volume(row))
+            session.show(row, lambda: views.volume(row))
             return DONE
         rows = await session.api.get("/volumes")
-        none = "There are no shared volumes: hvlab csv add makes one of a disk."
-        session.show(rows, lambda: [boards.volumes(rows)] if rows else [none])
+        none = "There are no shared volumes. Create one from a disk with hvlab csv add."
+        session.show(rows, lambda: [views.volumes(rows)] if rows else [none])
         return DONE
 
     get_runner(ctx).run(Call(as_json, lab, api), command)
@@ -107,21 +117,22 @@ def show(
 )
 def add(
     ctx: typer.Context,
-    disk: Annotated[str, typer.Argument(metavar="DISK", help="A disk of Available Storage.")],
+    disk: Annotated[str, typer.Argument(metavar="DISK", help="A disk in Available Storage.")],
     force: Annotated[
-        bool, typer.Option("--force", help="Format it, whatever it holds: that is lost.")
+        bool,
+        typer.Option("--force", help="Format the disk even if it holds data, which is then lost."),
     ] = False,
     no_wait: NoWait = False,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Make a disk of Available Storage a volume that every node has."""
+    """Turn a disk in Available Storage into a volume that all nodes share."""
 
     async def command(session: Session) -> int:
         made = await session.api.post("/volumes", {"disk": disk, "force": force})
         row = await added(session, made["name"], disk, no_wait)
-        session.show(row, lambda: [f"{disk} is {row['name']}: {row['path']} on every node."])
+        session.show(row, lambda: [f"{disk} is now {row['name']}, at {row['path']} on every node."])
         return DONE
 
     get_runner(ctx).run(Call(as_json, lab, api), command)
@@ -131,12 +142,12 @@ def add(
 def remove(
     ctx: typer.Context, name: Volume, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
 ) -> None:
-    """Move a volume back to Available Storage; refused while VMs have files there."""
+    """Return a volume's disk to Available Storage. Refused while VMs have files on it."""
 
     async def command(session: Session) -> int:
         await session.api.delete(path("volumes", name))
         data = {"volume": name, "removed": True}
-        session.show(data, lambda: [f"{name} is in Available Storage again."])
+        session.show(data, lambda: [f"{name} was returned to Available Storage."])
         return DONE
 
     get_runner(ctx).run(Call(as_json, lab, api), command)
@@ -146,13 +157,15 @@ def remove(
 def move(
     ctx: typer.Context,
     name: Volume,
-    to: Annotated[str | None, typer.Option(help="The new owner; left out: the best one.")] = None,
+    to: Annotated[
+        str | None, typer.Option(help="New owner node. Default: chosen automatically.")
+    ] = None,
     no_wait: NoWait = False,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Let another node own a volume; guests go on."""
+    """Move ownership of a volume to another node. Guests keep running."""
 
     async def command(session: Session) -> int:
         await session.api.post(path("volumes", name, "move"), {"to": to})
@@ -164,11 +177,11 @@ def move(
 
 
 def turn(ctx: typer.Context, call: Call, name: str, what: str, on: bool) -> None:
-    """Redirected access or maintenance mode, on or off."""
+    """Turn redirected access or maintenance mode on or off."""
 
     async def command(session: Session) -> int:
         row = await session.api.post(path("volumes", name, what), {"on": on})
-        session.show(row, lambda: boards.volume(row))
+        session.show(row, lambda: views.volume(row))
         return DONE
 
     get_runner(ctx).run(call, command)
@@ -183,7 +196,7 @@ def redirect(
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Turn redirected access on or off: all I/O goes through the owner."""
+    """Turn redirected access on or off. When it is on, all I/O goes through the owner."""
     turn(ctx, Call(as_json, lab, api), name, "redirect", switched(state))
 
 
@@ -198,7 +211,7 @@ def maintenance(
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Turn maintenance mode on or off; VMs with files there are turned off first."""
+    """Turn maintenance mode on or off. VMs with files on the volume are turned off first."""
     turn(ctx, Call(as_json, lab, api), name, "maintenance", switched(state))
 
 
@@ -206,16 +219,16 @@ def maintenance(
 def rename(
     ctx: typer.Context,
     name: Volume,
-    new_name: Annotated[str, typer.Argument(metavar="NEW", help="Its new name.")],
+    new_name: Annotated[str, typer.Argument(metavar="NEW", help="New name of the volume.")],
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Give the volume's folder another name, on every node."""
+    """Rename a volume's folder on every node."""
 
     async def command(session: Session) -> int:
         row = await session.api.post(path("volumes", name, "rename"), {"name": new_name})
-        session.show(row, lambda: [f"{name} is {row['path']} now."])
+        session.show(row, lambda: [f"{name} is now at {row['path']}."])
         return DONE
 
     get_runner(ctx).run(Call(as_json, lab, api), command)
@@ -225,11 +238,11 @@ def rename(
 def check(
     ctx: typer.Context, name: Volume, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
 ) -> None:
-    """Have its owner check the volume; ends with 1 if anything is off."""
+    """Check a volume for errors. Exits with 1 if any are found."""
 
     async def command(session: Session) -> int:
         data = await session.api.post(path("volumes", name, "check"))
-        session.show(data, lambda: boards.checked(data))
+        session.show(data, lambda: views.checked(data))
         return DONE if data["sound"] else FAILED
 
     get_runner(ctx).run(Call(as_json, lab, api), command)

@@ -1,4 +1,4 @@
-"""`hvlab disk`: clustered disks, and those that could be."""
+"""`hvlab disk`: clustered disks and disks that can be added."""
 
 from typing import Annotated
 
@@ -7,20 +7,20 @@ import typer
 from cli.confirmation import DISK_OATH, WRITERS, swear
 from cli.errors import DONE
 from cli.paths import path
-from cli.render import storage as boards
+from cli.render import storage as views
 from cli.session import ApiUrl, Call, Data, Json, Lab, NoWait, Session, examples, get_runner
 from cli.waiting import until_row
 
-Name = Annotated[str, typer.Argument(metavar="DISK", help="Its name in the cluster, or its id.")]
+Name = Annotated[str, typer.Argument(metavar="DISK", help="Name or ID of the disk.")]
 
-disk = typer.Typer(no_args_is_help=True, help="Disks of the cluster: list, add, remove, owner.")
+disk = typer.Typer(no_args_is_help=True, help="Manage clustered disks.")
 
 
 async def online(session: Session, word: str, no_wait: bool) -> Data:
-    """The disk, once somebody owns it; with `no_wait` as it is now."""
+    """Wait until the disk is Online, unless `no_wait`. Return its row."""
 
     def what(row: Data) -> str:
-        return f"{word} is still {boards.state(row)}"
+        return f"{word} is still {views.state(row)}"
 
     return await until_row(
         session, path("disks", word), lambda row: no_wait or row["state"] == "Online", what
@@ -34,18 +34,18 @@ async def online(session: Session, word: str, no_wait: bool) -> Data:
 def list_all(
     ctx: typer.Context,
     available: Annotated[
-        bool, typer.Option("--available", help="Only disks that could be added.")
+        bool, typer.Option("--available", help="List only disks that can be added to the cluster.")
     ] = False,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """List the disks of the cluster, and those that all nodes see."""
+    """List clustered disks, and other disks that all nodes can see."""
 
     async def command(session: Session) -> int:
         found = await session.api.get("/disks")
         rows = [row for row in found if not (available and row["clustered"])]
-        session.show(rows, lambda: [boards.disks(rows)] if rows else ["There are no disks."])
+        session.show(rows, lambda: [views.disks(rows)] if rows else ["There are no disks."])
         return DONE
 
     get_runner(ctx).run(Call(as_json, lab, api), command)
@@ -55,11 +55,11 @@ def list_all(
 def show(
     ctx: typer.Context, name: Name, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
 ) -> None:
-    """Show one disk: who owns it, who may write to it, and each node's paths."""
+    """Show a disk's owner, the nodes that may write to it, and each node's paths."""
 
     async def command(session: Session) -> int:
         row = await session.api.get(path("disks", name))
-        session.show(row, lambda: boards.disk(row))
+        session.show(row, lambda: views.disk(row))
         return DONE
 
     get_runner(ctx).run(Call(as_json, lab, api), command)
@@ -69,14 +69,15 @@ def show(
 def add(
     ctx: typer.Context,
     ids: Annotated[
-        list[str] | None, typer.Argument(metavar="[ID]...", help="Left out: all that there are.")
+        list[str] | None,
+        typer.Argument(metavar="[ID]...", help="Disk IDs. Default: all available disks."),
     ] = None,
     no_wait: NoWait = False,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Add disks that all nodes see to Available Storage, and wait until they are Online."""
+    """Add disks to Available Storage and wait until they are Online. All nodes must see them."""
 
     async def command(session: Session) -> int:
         wanted = ids
@@ -86,8 +87,8 @@ def add(
         for one in wanted:
             await session.api.post("/disks", {"disk": one})
         rows = [await online(session, one, no_wait) for one in wanted]
-        none = "There is no disk that all nodes see and that is not in the cluster."
-        session.show(rows, lambda: [boards.disks(rows)] if rows else [none])
+        none = "No disks to add: every disk that all nodes see is already in the cluster."
+        session.show(rows, lambda: [views.disks(rows)] if rows else [none])
         return DONE
 
     get_runner(ctx).run(Call(as_json, lab, api), command)
@@ -97,12 +98,12 @@ def add(
 def remove(
     ctx: typer.Context, name: Name, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
 ) -> None:
-    """Take a disk of Available Storage out of the cluster; what is on it stays."""
+    """Remove a disk in Available Storage from the cluster. Its data is kept."""
 
     async def command(session: Session) -> int:
         await session.api.delete(path("disks", name))
         data = {"disk": name, "removed": True}
-        session.show(data, lambda: [f"{name} leaves the cluster."])
+        session.show(data, lambda: [f"{name} is being removed from the cluster."])
         return DONE
 
     get_runner(ctx).run(Call(as_json, lab, api), command)
@@ -115,14 +116,15 @@ def owner(
     ctx: typer.Context,
     name: Name,
     node: Annotated[
-        str | None, typer.Argument(metavar="[NODE]", help="The new owner; left out: say who it is.")
+        str | None,
+        typer.Argument(metavar="[NODE]", help="New owner node. Default: show the current owner."),
     ] = None,
     no_wait: NoWait = False,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Say who owns a disk, or move it to another node."""
+    """Show a disk's owner, or move the disk to another node."""
 
     async def command(session: Session) -> int:
         if node is not None:
@@ -150,24 +152,25 @@ def force(
         typer.Option(
             "--confirm",
             "--oath",
-            metavar="WORDS",
-            help=f'"{DISK_OATH}": look first. Left out: it is asked for, but never of a script.',
+            metavar="PHRASE",
+            help=f'Confirm with "{DISK_OATH}", after checking that they are. Default: prompt. '
+            "Required in scripts and with --json.",
         ),
     ] = None,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Let a disk and what is on it move although nobody can fence the nodes that left.
+    """Let a disk fail over even though the nodes that left cannot be fenced.
 
-    If one of those nodes still writes, data are destroyed: the oath is that they are off.
+    If one of those nodes is still writing, data is destroyed. You must confirm that they are off.
     """
     call = Call(as_json, lab, api)
     swear(get_runner(ctx), call, oath, DISK_OATH, WRITERS)
 
     async def command(session: Session) -> int:
         row = await session.api.post(path("disks", name, "force"), {"oath": True})
-        session.show(row, lambda: boards.disk(row))
+        session.show(row, lambda: views.disk(row))
         return DONE
 
     get_runner(ctx).run(call, command)

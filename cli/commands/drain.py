@@ -1,4 +1,4 @@
-"""`hvlab drain` and `hvlab resume`: a node taken out of service and back."""
+"""`hvlab drain` and `hvlab resume`: take a node out of service and bring it back."""
 
 from typing import Annotated, Any
 
@@ -10,24 +10,28 @@ from cli.render import forecasts
 from cli.render.progress import Bars
 from cli.session import ApiUrl, Call, Data, Json, Lab, Session, examples, get_runner
 from cli.waiting import patiently
+from protocol.units import plural
 
-Node = Annotated[str, typer.Argument(metavar="NODE", help="The node.")]
+Node = Annotated[str, typer.Argument(metavar="NODE", help="Name of the node.")]
 GONE = {"Offline", "Failed"}
 
 
 def left_on(vms: list[Data], node: str) -> list[str]:
-    """VMs that run, or are about to, on `node`."""
+    """Return the VMs that are running or starting on `node`."""
     return [vm["name"] for vm in vms if vm.get("node") == node and vm["state"] not in GONE]
 
 
 def drain_is_over(left: list[str], rows: list[Data], node: str) -> bool:
-    """Nothing is left to move, or the cluster says that it has stopped trying."""
+    """Return whether no VMs remain, or the cluster has stopped trying to move them."""
     draining = next((row.get("draining", True) for row in rows if row["name"] == node), True)
     return not left or not draining
 
 
 async def foretold(session: Session, node: str) -> Data | None:
-    """What the drain would cost; None where that cannot be said, which keeps nobody from it."""
+    """Return the drain estimate, or None if there is none.
+
+    A failed estimate must not block the drain.
+    """
     try:
         data: Data = await session.api.post(path("nodes", node, "estimate"))
     except (Declined, Inconclusive):
@@ -36,7 +40,7 @@ async def foretold(session: Session, node: str) -> Data | None:
 
 
 async def empty(session: Session, node: str) -> int:
-    """Drain and watch until the node is empty or what is left cannot be moved."""
+    """Drain the node, showing progress until it is empty or the remaining VMs cannot move."""
     forecast = await foretold(session, node)
     if forecast is not None and forecast["vms"] and not session.call.as_json:
         session.aloud.print(*forecasts.drain(forecast), sep="\n")
@@ -47,7 +51,8 @@ async def empty(session: Session, node: str) -> int:
     since = began = session.now()
     with Bars(session.aloud, silent=session.call.as_json) as bars:
         while True:
-            # The nodes first: what they say of the end is then true of the VMs, too.
+            # Read the nodes first: if they report that the drain is over, the VM rows read
+            # afterwards are final.
             rows = await patiently(session, "/nodes", since)
             vms = await patiently(session, "/vms", since)
             attempts = await patiently(session, "/attempts", since)
@@ -70,10 +75,10 @@ def drained(session: Session, node: str, had: list[str], left: list[str], more: 
     data: dict[str, Any] = {"node": node, "moved": moved, "left": left, **more}
 
     def people() -> list[str]:
-        gone = f"{len(moved)} VMs moved away" if moved else "nothing had to move"
+        gone = f"{plural(len(moved), 'VM')} moved" if moved else "nothing to move"
         if left:
             return [f"{node} is paused, but {', '.join(left)} could not be moved: see hvlab events"]
-        done = f"{node} is drained: {gone}. hvlab resume {node} brings it back into service."
+        done = f"{node} is drained: {gone}. Run hvlab resume {node} to return it to service."
         told = more["predicted"]
         return [done, forecasts.score(told, more["took_s"])] if moved and told else [done]
 
@@ -85,13 +90,14 @@ def drain(
     ctx: typer.Context,
     node: Node,
     estimate: Annotated[
-        bool, typer.Option("--estimate", help="Only say what it would cost; nothing is moved.")
+        bool,
+        typer.Option("--estimate", help="Only predict the duration and downtime; move nothing."),
     ] = False,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Pause a node and move its VMs away; waits until it is empty."""
+    """Pause a node, migrate its VMs to other nodes, and wait until it is empty."""
 
     async def command(session: Session) -> int:
         if not estimate:
@@ -106,7 +112,7 @@ def drain(
 def resume(
     ctx: typer.Context, node: Node, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
 ) -> None:
-    """Let a paused node accept VMs again."""
+    """Resume a paused node, so that it accepts VMs again."""
 
     async def command(session: Session) -> int:
         await session.api.post(path("nodes", node, "resume"))

@@ -1,10 +1,10 @@
-"""`hvlab estimate`: what a migration would cost, before anything moves."""
+"""`hvlab estimate`: predict a migration's duration and downtime."""
 
 from typing import Annotated
 
 import typer
 
-from cli.commands import migrate as words
+from cli.commands import migrate
 from cli.errors import DONE
 from cli.paths import path
 from cli.render import forecasts
@@ -13,33 +13,41 @@ from cli.session import ApiUrl, Call, Json, Lab, Session, examples, get_runner
 
 def estimate(
     ctx: typer.Context,
-    name: Annotated[str, typer.Argument(metavar="NAME", help="The VM.")],
+    name: Annotated[str, typer.Argument(metavar="NAME", help="Name of the VM.")],
     to: Annotated[
-        str | None, typer.Option(metavar="NODE", help="Where to; left out: the best node.")
+        str | None, typer.Option(metavar="NODE", help="Target node. Default: chosen automatically.")
     ] = None,
     policy: Annotated[
-        str | None, typer.Option(metavar="POLICY", help="By this policy; left out: by all.")
+        str | None,
+        typer.Option(
+            metavar="POLICY", help="Predict for this migration policy only. Default: all policies."
+        ),
     ] = None,
     window: Annotated[
         str | None,
-        typer.Option(metavar="TIME", help="How long the guest is watched at most, such as 10s."),
+        typer.Option(
+            metavar="TIME",
+            help="Maximum time to sample the guest's writes, such as 10s. Default: the expected "
+            "length of the first round, from 1s to 5s.",
+        ),
     ] = None,
-    streams: words.Streams = None,
-    compress: words.Packing = None,
-    level: words.Level = None,
-    encrypt: words.Encrypt = None,
-    marking: words.Marks = None,
-    rate: words.Rate = None,
-    downtime: words.Downtime = None,
+    streams: migrate.Streams = None,
+    compress: migrate.Packing = None,
+    level: migrate.Level = None,
+    encrypt: migrate.Encrypt = None,
+    marking: migrate.Marks = None,
+    rate: migrate.Rate = None,
+    downtime: migrate.Downtime = None,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Watch what a guest writes, and foretell a migration of it by every policy.
+    """Predict the duration and downtime of a live migration, for each policy.
 
-    The guest runs on, and nothing is moved. A longer window knows more of a long migration.
+    Samples the guest's memory writes while it keeps running; nothing is moved. A longer --window
+    gives better predictions for long migrations. The other options are those of hvlab migrate.
     """
-    body = words.wanted(
+    body = migrate.wanted(
         {
             **{"to": to, "policy": policy, "window": window, "streams": streams, "level": level},
             **{"compress": compress and compress.value, "marking": marking and marking.value},
@@ -49,7 +57,9 @@ def estimate(
 
     async def command(session: Session) -> int:
         if not session.call.as_json:
-            session.aloud.print(f"Watching what {name} writes.", markup=False, highlight=False)
+            session.aloud.print(
+                f"Sampling the memory writes of {name}.", markup=False, highlight=False
+            )
         data = await session.api.post(path("vms", name, "estimate"), body)
         session.show(data, lambda: forecasts.estimate(data))
         return DONE

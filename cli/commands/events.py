@@ -1,4 +1,4 @@
-"""`hvlab events`: the event log, and what is added to it."""
+"""`hvlab events`: print and follow the event log."""
 
 import json
 from collections.abc import AsyncIterator
@@ -18,7 +18,7 @@ LEVELS = ("info", "warning", "error", "critical")
 
 @dataclass(frozen=True, slots=True)
 class Filter:
-    """Which events are told; a level tells the worse ones, too."""
+    """Selects events. `level` is the minimum severity."""
 
     since: float | None = None
     until: float | None = None
@@ -28,7 +28,7 @@ class Filter:
     group: str | None = None
 
     def query(self) -> dict[str, Any]:
-        """As the API takes it."""
+        """Return the filter as API query parameters."""
         ids = ",".join(str(one) for one in self.ids)
         return {
             "since": self.since,
@@ -40,7 +40,7 @@ class Filter:
         }
 
     def admits(self, row: Data) -> bool:
-        """The same for what a stream tells."""
+        """Apply the filter locally, for events from the stream."""
         return (
             (self.since is None or row["at"] >= self.since)
             and (self.until is None or row["at"] <= self.until)
@@ -59,7 +59,7 @@ ALL = Filter()
 
 
 async def logged(session: Session, after: int, only: Filter = ALL) -> AsyncIterator[Data]:
-    """All events after that index, as many as there are by now."""
+    """Yield the logged events after index `after`, one page at a time."""
     query = only.query()
     while rows := await session.api.get("/log", after=after, limit=PAGE_EVENTS, **query):
         for row in rows:
@@ -86,31 +86,44 @@ async def read(session: Session, after: int, follow: bool, only: Filter = ALL) -
 
 def events(
     ctx: typer.Context,
-    follow: Annotated[bool, typer.Option("--follow", "-f", help="Go on with new ones.")] = False,
-    after: Annotated[int, typer.Option(min=0, help="Only those after this index.")] = 0,
+    follow: Annotated[
+        bool, typer.Option("--follow", "-f", help="Keep printing new events as they occur.")
+    ] = False,
+    after: Annotated[int, typer.Option(min=0, help="Only events after this index.")] = 0,
     since: Annotated[
         str | None,
-        typer.Option(metavar="TIME", help="Only from then on: 10m, 2h (ago) or an ISO time."),
+        typer.Option(
+            metavar="TIME",
+            help="Only events since this time: an age such as 10m or 2h, or an ISO time.",
+        ),
     ] = None,
     until: Annotated[
-        str | None, typer.Option(metavar="TIME", help="Only up to then, in the same words.")
+        str | None,
+        typer.Option(metavar="TIME", help="Only events up to this time, written as for --since."),
     ] = None,
     level: Annotated[
         str | None,
-        typer.Option(metavar="LEVEL", help="Only this and worse: info, warning, error, critical."),
+        typer.Option(
+            metavar="LEVEL",
+            help="Minimum severity: info, warning, error or critical. Default: all events.",
+        ),
     ] = None,
-    node: Annotated[str | None, typer.Option(metavar="NODE", help="Only of this node.")] = None,
+    node: Annotated[
+        str | None, typer.Option(metavar="NODE", help="Only events of this node.")
+    ] = None,
     ids: Annotated[
-        list[int] | None, typer.Option("--id", help="Only this event id; may be repeated.")
+        list[int] | None, typer.Option("--id", help="Only events with this ID. Can be repeated.")
     ] = None,
-    group: Annotated[str | None, typer.Option(metavar="GROUP", help="Only of this group.")] = None,
+    group: Annotated[
+        str | None, typer.Option(metavar="GROUP", help="Only events of this group.")
+    ] = None,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Print the event log; with --json one object a line."""
+    """Print the cluster's event log. With --json, print one object per line."""
     if level is not None and level not in LEVELS:
-        raise BadWords(f"{level!r} is no level: it is one of {', '.join(LEVELS)}")
+        raise BadWords(f"invalid level {level!r}: expected one of {', '.join(LEVELS)}")
 
     async def command(session: Session) -> int:
         now = session.wall()

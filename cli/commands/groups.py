@@ -1,4 +1,4 @@
-"""`hvlab group`: the units of failover, where they run and by which rules they move."""
+"""`hvlab group`: groups, the units of failover."""
 
 from typing import Annotated
 
@@ -11,10 +11,14 @@ from cli.session import ApiUrl, Call, Data, Json, Lab, NoWait, Session, examples
 from cli.settings import settings
 from cli.waiting import until_group
 
-Name = Annotated[str, typer.Argument(metavar="GROUP", help="The group.")]
+Name = Annotated[
+    str, typer.Argument(metavar="GROUP", help="Name of the group. A VM's group has the VM's name.")
+]
 LISTS = ("PreferredOwners", "AntiAffinityClassNames")
 
-group = typer.Typer(no_args_is_help=True, help="Groups: list, show, set, move, start, stop, fail.")
+group = typer.Typer(
+    no_args_is_help=True, help="Manage groups: a VM and its resources, which fail over together."
+)
 
 
 @group.command("list", epilog=examples("hvlab group list", "hvlab group list --json"))
@@ -56,13 +60,17 @@ def set_group(
     ctx: typer.Context,
     name: Name,
     words: Annotated[
-        list[str], typer.Argument(metavar="NAME=VALUE...", help="Settings; lists with commas.")
+        list[str],
+        typer.Argument(
+            metavar="NAME=VALUE...",
+            help="Settings and their new values. Separate list items with commas.",
+        ),
     ],
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Change settings of a group, all or none."""
+    """Change a group's settings atomically: if one value is invalid, nothing changes."""
     body = {"settings": settings(words, LISTS)}
 
     async def command(session: Session) -> int:
@@ -80,16 +88,17 @@ def move(
     ctx: typer.Context,
     name: Name,
     to: Annotated[
-        str | None, typer.Option(metavar="NODE", help="Where to; left out: the best node.")
+        str | None, typer.Option(metavar="NODE", help="Target node. Default: chosen automatically.")
     ] = None,
     no_wait: NoWait = False,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Take a group offline here and online there, which is quick migration where its VM is saved.
+    """Move a group by taking it offline and bringing it online on another node.
 
-    hvlab migrate moves a VM while it runs.
+    If its OfflineAction saves the VM, this is a quick migration. To move a VM while it runs, use
+    hvlab migrate.
     """
 
     async def command(session: Session) -> int:
@@ -118,7 +127,7 @@ def start(
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Bring a group online, its resources in their order."""
+    """Bring a group's resources online in dependency order."""
 
     async def command(session: Session) -> int:
         row = await session.api.post(path("groups", name, "start"))
@@ -138,7 +147,7 @@ def stop(
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Take a group offline; its OfflineAction says whether its VM is saved or turned off."""
+    """Take a group offline. Its OfflineAction decides whether the VM is saved or turned off."""
 
     async def command(session: Session) -> int:
         row = await session.api.post(path("groups", name, "stop"))
@@ -159,18 +168,24 @@ def fail(
     ctx: typer.Context,
     name: Name,
     resource: Annotated[
-        str | None, typer.Option(metavar="RESOURCE", help="Which; left out: the VM itself.")
+        str | None,
+        typer.Option(metavar="RESOURCE", help="Resource to fail. Default: the group's VM."),
     ] = None,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Let one resource of a group fail once, to see what its rules make of it."""
+    """Simulate one failure of a group's resource, to test its restart and failover policy."""
 
     async def command(session: Session) -> int:
         chosen = resource or f"Virtual Machine {name}"
         row = await session.api.post(path("resources", chosen, "fail"))
-        session.show(row, lambda: [f"{chosen} fails now; hvlab events tells what follows."])
+        session.show(
+            row,
+            lambda: [
+                f"Simulated a failure of {chosen}. See hvlab events for the cluster's response."
+            ],
+        )
         return DONE
 
     get_runner(ctx).run(Call(as_json, lab, api), command)

@@ -1,4 +1,4 @@
-"""`hvlab migrate`: one live migration, watched to its end."""
+"""`hvlab migrate`: run a live migration and show its progress."""
 
 from collections.abc import Callable, Mapping
 from typing import Annotated, Any
@@ -15,58 +15,122 @@ from protocol.migration_options import STREAMS_MAX, ZSTD_LEVELS, Compress, Marki
 from protocol.names import Priority, Verify
 from protocol.units import parse_rate, parse_seconds, parse_size
 
+TUNING_PANEL = "Transfer tuning"
+FEATURES_PANEL = "Transfer features"
+
 Streams = Annotated[
     int | None,
-    typer.Option(metavar="N", min=1, max=STREAMS_MAX, help="Connections that carry pages."),
+    typer.Option(
+        metavar="N",
+        min=1,
+        max=STREAMS_MAX,
+        rich_help_panel=TUNING_PANEL,
+        help="Number of parallel connections for memory pages.",
+    ),
 ]
-Packing = Annotated[Compress | None, typer.Option(help="Pack pages; auto: where that is faster.")]
+Packing = Annotated[
+    Compress | None,
+    typer.Option(
+        rich_help_panel=TUNING_PANEL,
+        help="Page compression. auto compresses only when that is faster.",
+    ),
+]
 Level = Annotated[
     int | None,
-    typer.Option(metavar="N", min=ZSTD_LEVELS[0], max=ZSTD_LEVELS[-1], help="Of zstd."),
+    typer.Option(
+        metavar="N",
+        min=ZSTD_LEVELS[0],
+        max=ZSTD_LEVELS[-1],
+        rich_help_panel=TUNING_PANEL,
+        help="zstd compression level.",
+    ),
 ]
 Delta = Annotated[
     str | None,
-    typer.Option(metavar="SIZE", help="Remember so much of what was sent, send differences."),
+    typer.Option(
+        metavar="SIZE",
+        rich_help_panel=TUNING_PANEL,
+        help="Cache size for delta encoding of re-sent pages, such as 64MiB; 0 disables it.",
+    ),
 ]
 Kept = Annotated[
-    bool | None, typer.Option("--kept/--no-kept", help="Do not send what the target still has.")
+    bool | None,
+    typer.Option(
+        "--reuse/--no-reuse",
+        "--kept/--no-kept",
+        rich_help_panel=FEATURES_PANEL,
+        help="Reuse pages that the target has cached from when the VM last ran there.",
+    ),
 ]
 Checksum = Annotated[
-    bool | None, typer.Option("--checksum/--no-checksum", help="Check every batch of pages.")
+    bool | None,
+    typer.Option(
+        "--checksum/--no-checksum",
+        rich_help_panel=FEATURES_PANEL,
+        help="Checksum every batch of pages. Default: on.",
+    ),
 ]
 Encrypt = Annotated[
     bool | None,
-    typer.Option("--encrypt/--no-encrypt", help="By TLS, all that the two nodes tell each other."),
+    typer.Option(
+        "--encrypt/--no-encrypt",
+        rich_help_panel=FEATURES_PANEL,
+        help="Encrypt all traffic between the two nodes with TLS.",
+    ),
 ]
 Stripe = Annotated[
     bool | None,
-    typer.Option("--stripe/--no-stripe", help="Streams over as many networks as answer."),
+    typer.Option(
+        "--stripe/--no-stripe",
+        rich_help_panel=FEATURES_PANEL,
+        help="Spread the streams over all reachable networks. Default: off.",
+    ),
 ]
 Marks = Annotated[
-    Marking | None, typer.Option(help="When a page that is sent stops counting as dirty.")
+    Marking | None,
+    typer.Option(
+        "--clear-dirty",
+        "--marking",
+        rich_help_panel=TUNING_PANEL,
+        help="When a page's dirty bit is cleared. round: at the start of the round. sent: when "
+        "the page is sent. peek: like round, but pages dirtied again wait for the next "
+        "round. Default: peek.",
+    ),
 ]
 Rate = Annotated[
     str | None,
-    typer.Option(metavar="RATE", help="The most that it sends, such as 118MB/s; 0: no limit."),
+    typer.Option(
+        metavar="RATE",
+        rich_help_panel=TUNING_PANEL,
+        help="Bandwidth limit, such as 118MB/s; 0 for no limit.",
+    ),
 ]
 Downtime = Annotated[
-    str | None, typer.Option(metavar="TIME", help="The pause to aim at, such as 20ms.")
+    str | None,
+    typer.Option(
+        metavar="TIME", rich_help_panel=TUNING_PANEL, help="Target downtime, such as 20ms."
+    ),
 ]
 Queue = Annotated[
-    bool, typer.Option("--queue", help="Wait while others are under way, with medium priority.")
+    bool,
+    typer.Option(
+        "--queue",
+        help="If a node is busy with other migrations, queue with medium priority.",
+    ),
 ]
-Rank = Annotated[
-    Priority | None, typer.Option(help="Wait, and go before those of a lower priority.")
-]
+Rank = Annotated[Priority | None, typer.Option(help="Queue with this priority. Implies --queue.")]
 
 
 def code_of(record: Data) -> int:
-    """Done is only what completed and did not turn out to differ."""
+    """Return success only if the migration completed and verification did not fail."""
     return DONE if record["outcome"] == "completed" and record["verified"] is not False else FAILED
 
 
 def wanted(words: Mapping[str, Any]) -> Data:
-    """The body that asks for it, without what was not said; BadWords where a word is off."""
+    """Build the request body from the options that were given.
+
+    Raises UsageError for an invalid value.
+    """
     readers: dict[str, Callable[[str], float]] = {
         **{"delta": parse_size, "rate": parse_rate, "downtime": parse_seconds},
         "window": parse_seconds,
@@ -96,7 +160,7 @@ async def move(session: Session, vm: str, body: Data) -> int:
 
 
 async def watched(session: Session, attempt: int, bars: Bars) -> Data:
-    """The attempt, once its record is complete."""
+    """Show the attempt's progress and return its final record."""
     where = f"/attempts/{attempt}"
 
     def is_over(row: Data) -> bool:
@@ -108,15 +172,20 @@ async def watched(session: Session, attempt: int, bars: Bars) -> Data:
 
 def migrate(
     ctx: typer.Context,
-    name: Annotated[str, typer.Argument(metavar="NAME", help="The VM.")],
+    name: Annotated[str, typer.Argument(metavar="NAME", help="Name of the VM.")],
     to: Annotated[
-        str | None, typer.Option(metavar="NODE", help="Where to; left out: the best node.")
+        str | None, typer.Option(metavar="NODE", help="Target node. Default: chosen automatically.")
     ] = None,
     policy: Annotated[
-        str, typer.Option(help="How rounds go on and when they end, such as ramp or ramp:steps=4.")
+        str,
+        typer.Option(
+            help="Migration policy, which decides when to stop copying and switch over, such as "
+            "ramp or ramp:steps=4."
+        ),
     ] = "2008r2",
     verify: Annotated[
-        Verify, typer.Option(help="How much of the memory is compared at the switch.")
+        Verify,
+        typer.Option(help="How much memory to compare between source and target at switchover."),
     ] = Verify.OFF,
     streams: Streams = None,
     compress: Packing = None,
@@ -135,9 +204,10 @@ def migrate(
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Move a running VM to another node; Ctrl-C cancels it.
+    """Live-migrate a running VM to another node. Ctrl-C cancels the migration.
 
-    How its pages travel is the cluster's default where it is not said (hvlab cluster show).
+    Options with no stated default follow the cluster's Migration properties (see hvlab cluster
+    show).
     """
     if queue and priority is None:
         priority = Priority.MEDIUM

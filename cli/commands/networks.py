@@ -1,4 +1,4 @@
-"""`hvlab network`: roles, metrics, and the order in which live migration tries networks."""
+"""`hvlab network`: network roles, metrics and the live migration order."""
 
 from typing import Annotated, Any
 
@@ -10,10 +10,10 @@ from cli.render import cluster
 from cli.session import ApiUrl, Call, Json, Lab, Session, examples, get_runner
 from protocol.units import parse_rate
 
-Name = Annotated[str, typer.Argument(metavar="NETWORK", help="The network.")]
+Name = Annotated[str, typer.Argument(metavar="NETWORK", help="Name of the network.")]
 ROLES = (0, 1, 3)
 
-network = typer.Typer(no_args_is_help=True, help="Networks: list, show, set, order.")
+network = typer.Typer(no_args_is_help=True, help="Manage cluster networks.")
 
 
 @network.command("list", epilog=examples("hvlab network list", "hvlab network list --json"))
@@ -47,13 +47,13 @@ def show(
 def change(
     role: int | None, metric: int | None, auto_metric: bool, rate: str | None = None
 ) -> dict[str, Any]:
-    """The body that asks for it; BadWords for what cannot be meant."""
+    """Build the request body. Raises UsageError for invalid or conflicting options."""
     if role is not None and role not in ROLES:
         raise BadWords(
-            f"a network has no role {role}: it is 0 (none), 1 (cluster) or 3 (cluster and clients)"
+            f"invalid role {role}: expected 0 (none), 1 (cluster) or 3 (cluster and clients)"
         )
     if metric is not None and auto_metric:
-        raise BadWords("--metric and --auto-metric exclude each other: say one of them")
+        raise BadWords("--metric and --auto-metric are mutually exclusive")
     try:
         limit = None if rate is None else parse_rate(rate)
     except ValueError as exc:
@@ -64,7 +64,7 @@ def change(
     }
     wanted = {key: value for key, value in body.items() if value is not None}
     if not wanted:
-        raise BadWords("nothing is to be changed: say --role, --metric, --auto-metric or --rate")
+        raise BadWords("nothing to change: pass --role, --metric, --auto-metric or --rate")
     return wanted
 
 
@@ -81,23 +81,29 @@ def set_network(
     ctx: typer.Context,
     name: Name,
     role: Annotated[
-        int | None, typer.Option(help="0 none, 1 cluster, 3 cluster and clients.")
+        int | None, typer.Option(help="Allowed traffic: 0 none, 1 cluster, 3 cluster and clients.")
     ] = None,
     metric: Annotated[
-        int | None, typer.Option(help="The lowest carries CSV and cluster traffic.")
+        int | None,
+        typer.Option(
+            help="Network metric. The network with the lowest carries CSV and cluster traffic."
+        ),
     ] = None,
     auto_metric: Annotated[
-        bool, typer.Option("--auto-metric", help="Let the cluster choose the metric again.")
+        bool, typer.Option("--auto-metric", help="Let the cluster assign the metric.")
     ] = False,
     rate: Annotated[
         str | None,
-        typer.Option(help="What a node's migrations send on it, such as 118MB/s; 0: no limit."),
+        typer.Option(
+            help="Limit on each node's migration traffic on this network, such as 118MB/s; 0 for "
+            "no limit."
+        ),
     ] = None,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Change the role or the metric of a network, or how fast migrations are there."""
+    """Change a network's role, metric or migration bandwidth limit."""
     body = change(role, metric, auto_metric, rate)
 
     async def command(session: Session) -> int:
@@ -118,22 +124,30 @@ def set_network(
 def order(
     ctx: typer.Context,
     names: Annotated[
-        list[str] | None, typer.Argument(metavar="[NETWORK]...", help="The first to try first.")
+        list[str] | None,
+        typer.Argument(
+            metavar="[NETWORK]...",
+            help="Networks in order of preference. Default: show the current order.",
+        ),
     ] = None,
     exclude: Annotated[
         list[str] | None,
-        typer.Option(metavar="NETWORK", help="Never use this one; may be repeated."),
+        typer.Option(metavar="NETWORK", help="Never migrate over this network. Can be repeated."),
     ] = None,
     default: Annotated[
-        bool, typer.Option("--default", help="Forget order and exclusions: by role and metric.")
+        bool,
+        typer.Option(
+            "--default",
+            help="Clear the order and exclusions, and choose networks by role and metric.",
+        ),
     ] = False,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Show or set which networks live migration tries, for all VMs."""
+    """Show or set the order in which live migration tries networks, for all VMs."""
     if default and (names or exclude):
-        raise BadWords("--default excludes names: say either")
+        raise BadWords("--default cannot be combined with network names or --exclude")
     body = {"order": names or [], "exclude": exclude or []}
 
     async def command(session: Session) -> int:

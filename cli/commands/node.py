@@ -1,4 +1,4 @@
-"""`hvlab node`: nodes from their joining to their eviction."""
+"""`hvlab node`: node membership and state."""
 
 from typing import Annotated
 
@@ -18,7 +18,7 @@ ALREADY = {"stop": "node-stopped", "start": "node-not-stopped"}
 
 node = typer.Typer(
     no_args_is_help=True,
-    help="Nodes: list, show, join, pause, resume, stop, start, weight, rate, evict.",
+    help="Manage the cluster's nodes.",
 )
 
 
@@ -40,7 +40,7 @@ def list_all(
 def show(
     ctx: typer.Context, name: Node, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
 ) -> None:
-    """Show one node, its addresses and whom it hears."""
+    """Show a node, its addresses and its routes to other nodes."""
 
     async def command(session: Session) -> int:
         row = await session.api.get(path("nodes", name))
@@ -55,13 +55,13 @@ def join(
     ctx: typer.Context,
     name: Node,
     force: Annotated[
-        bool, typer.Option("--force", help="Although its last validation has failed.")
+        bool, typer.Option("--force", help="Proceed even if the node failed its last validation.")
     ] = False,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Let a node that belongs to no cluster join this one."""
+    """Add a node that is in no cluster to this cluster."""
 
     async def command(session: Session) -> int:
         async def ask(force: bool) -> Data:
@@ -80,19 +80,21 @@ def pause(
     ctx: typer.Context,
     name: Node,
     drain: Annotated[
-        bool, typer.Option("--drain", help="Also move its VMs away, as hvlab drain does.")
+        bool, typer.Option("--drain", help="Also migrate its VMs to other nodes, like hvlab drain.")
     ] = False,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Let a node accept no more VMs."""
+    """Pause a node, so that it accepts no new VMs."""
 
     async def command(session: Session) -> int:
         if drain:
             return await empty(session, name)
         await session.api.post(path("nodes", name, "pause"), {"drain": False})
-        session.show({"node": name, "paused": True}, lambda: [f"{name} accepts no more VMs."])
+        session.show(
+            {"node": name, "paused": True}, lambda: [f"{name} is paused and accepts no new VMs."]
+        )
         return DONE
 
     get_runner(ctx).run(Call(as_json, lab, api), command)
@@ -102,8 +104,9 @@ node.command(epilog=examples("hvlab node resume node1"))(resume)
 
 
 async def switched(session: Session, name: str, word: str, state: tuple[str, ...]) -> int:
-    """Stop or start a node, and wait for one of these states, if any; one that is so already is
-    as was wished.
+    """Stop or start a node, then wait for one of the states in `state`, if any.
+
+    Idempotent: a node that is already stopped or started is not an error.
     """
     try:
         await session.api.post(path("nodes", name, word))
@@ -126,9 +129,9 @@ def stop(
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Stop a node's cluster service: its groups go elsewhere, then it is Down.
+    """Stop a node's cluster service. Its groups move to other nodes, then it goes Down.
 
-    Its vote still counts in the sum, so it is refused where that would lose the quorum.
+    Its vote still counts towards the total, so this is refused if the cluster would lose quorum.
     """
 
     async def command(session: Session) -> int:
@@ -146,7 +149,7 @@ def start(
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Start the cluster service of a node that was stopped."""
+    """Start the cluster service on a stopped node."""
 
     async def command(session: Session) -> int:
         return await switched(session, name, "start", () if no_wait else ("Up", "Paused"))
@@ -158,12 +161,17 @@ def start(
 def weight(
     ctx: typer.Context,
     name: Node,
-    votes: Annotated[int, typer.Argument(metavar="0|1", min=0, max=1, help="Its vote.")],
+    votes: Annotated[
+        int,
+        typer.Argument(
+            metavar="0|1", min=0, max=1, help="1 to give the node a vote, 0 to remove it."
+        ),
+    ],
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Take a node's vote away, or give it back; it hosts groups with or without one."""
+    """Set whether a node has a quorum vote. It can host groups either way."""
 
     async def command(session: Session) -> int:
         data = await session.api.patch(path("nodes", name), {"weight": votes})
@@ -177,12 +185,15 @@ def weight(
 def rate(
     ctx: typer.Context,
     name: Node,
-    limit: Annotated[str, typer.Argument(metavar="RATE", help="Such as 118MB/s; 0: no limit.")],
+    limit: Annotated[
+        str,
+        typer.Argument(metavar="RATE", help="Bandwidth limit, such as 118MB/s; 0 for no limit."),
+    ],
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Limit what a node's migrations send and receive together; it counts for those that begin."""
+    """Limit a node's total migration bandwidth, in and out. Applies to new migrations."""
     try:
         body = {"rate": parse_rate(limit)}
     except ValueError as exc:
@@ -201,16 +212,17 @@ def evict(
     ctx: typer.Context,
     name: Node,
     yes: Annotated[
-        bool, typer.Option("--yes", help="Do not ask; scripts and --json must say it.")
+        bool,
+        typer.Option("--yes", help="Skip the confirmation. Required in scripts and with --json."),
     ] = False,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Remove a node and its vote from the cluster for good."""
+    """Permanently remove a node and its vote from the cluster."""
     call = Call(as_json, lab, api)
     where = path("nodes", name)
-    confirm(get_runner(ctx), call, yes, f"{name} would leave the cluster for good.", name)
+    confirm(get_runner(ctx), call, yes, f"This permanently removes {name} from the cluster.", name)
 
     async def command(session: Session) -> int:
         await session.api.delete(where)

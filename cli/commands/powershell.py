@@ -1,4 +1,4 @@
-"""`hvlab shell`: the cluster's cmdlets, as an administrator of the field types them."""
+"""`hvlab shell`: run the PowerShell cmdlets of Windows Failover Clustering."""
 
 from typing import Annotated
 
@@ -12,34 +12,43 @@ def shell(
     ctx: typer.Context,
     words: Annotated[
         list[str] | None,
-        typer.Argument(metavar="[WORD]...", help="For the parameters of the script, behind --."),
+        typer.Argument(
+            metavar="[ARG]...", help="Arguments for the -File script. Put -- before them."
+        ),
     ] = None,
     command: Annotated[
-        str | None, typer.Option("-Command", "--command", "-c", metavar="TEXT", help="Run this.")
+        str | None,
+        typer.Option(
+            "-Command", "--command", "-c", metavar="TEXT", help="Run this PowerShell code and exit."
+        ),
     ] = None,
     file: Annotated[
-        str | None, typer.Option("-File", "--file", "-f", metavar="FILE", help="Run this script.")
+        str | None,
+        typer.Option("-File", "--file", "-f", metavar="FILE", help="Run this script and exit."),
     ] = None,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Run PowerShell with the cmdlets of the module FailoverClusters; Get-Command lists them.
+    """Run PowerShell with the FailoverClusters cmdlets. Get-Command lists them.
 
-    Without -Command and -File it asks for line after line.
+    Without -Command or -File, starts an interactive session.
     """
     if command is not None and file is not None:
-        raise BadWords("-Command and -File exclude each other")
+        raise BadWords("-Command and -File are mutually exclusive")
 
     if words and file is None:
-        raise BadWords(f"{words[0]!r} is for no script: say -File FILE, or -Command TEXT for code")
+        raise BadWords(
+            f"unexpected argument {words[0]!r}: use -File FILE for a script, or -Command TEXT for "
+            "code"
+        )
 
     async def run(session: Session) -> int:
         if command is None and file is None:
             from cli.powershell.conversing import converse
 
             return await converse(session)
-        # With the grammar, which other commands need not load.
+        # Imported late, so that other commands do not load the grammar.
         from cli.powershell.running import run_script
 
         return await run_script(session, text_of(session, command, file), words or ())
@@ -53,9 +62,9 @@ def text_of(session: Session, command: str | None, file: str | None) -> str:
     try:
         return session.read(file)
     except OSError as exc:
-        raise BadWords(f"{file} cannot be read: {exc.strerror}") from exc
+        raise BadWords(f"cannot read {file}: {exc.strerror}") from exc
     except UnicodeError as exc:
-        raise BadWords(f"{file} is no text") from exc
+        raise BadWords(f"{file} is not a text file") from exc
 
 
 def add_to(app: typer.Typer) -> None:

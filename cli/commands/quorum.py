@@ -1,4 +1,4 @@
-"""`hvlab quorum`: who votes, what may fail, and how to run on when too much has."""
+"""`hvlab quorum`: show, configure and force quorum."""
 
 from typing import Annotated
 
@@ -10,28 +10,31 @@ from cli.render import quorum
 from cli.session import ApiUrl, Call, Data, Json, Lab, Session, examples, get_runner
 from protocol.names import QuorumMode
 
-group = typer.Typer(no_args_is_help=True, help="Show, change and force quorum.")
+group = typer.Typer(no_args_is_help=True, help="Show, configure or force quorum.")
 
 KINDS = {
     QuorumMode.NODE_AND_DISK: "Disk",
     QuorumMode.DISK_ONLY: "Disk",
     QuorumMode.NODE_AND_SHARE: "FileShare",
 }
-"""What kind of witness each mode that has one needs."""
+"""The kind of witness that each mode requires, if any."""
 
 
 def wanted(mode: QuorumMode, witness: str | None, name: str | None) -> Data:
-    """The body that asks for a mode; BadWords for one without its witness, or with a needless
-    one.
+    """Build the request body.
+
+    Raises UsageError if the witness is missing or the mode takes none.
     """
     kind = KINDS.get(mode)
     if kind is None:
         if witness is not None or name is not None:
-            raise BadWords(f"{mode.value} has no witness: leave it out, or choose another mode")
+            raise BadWords(
+                f"{mode.value} takes no witness: omit the witness options or choose another mode"
+            )
         return {"mode": mode.value}
     if not witness:
-        what = "a disk or its folder" if kind == "Disk" else "a share's folder"
-        raise BadWords(f"{mode.value} needs a witness: say --witness PATH, {what}")
+        what = "a disk or its folder" if kind == "Disk" else "the folder of a file share"
+        raise BadWords(f"{mode.value} needs a witness: pass --witness PATH, {what}")
     body = {"kind": kind, "path": witness}
     return {"mode": mode.value, "witness": body if name is None else {**body, "name": name}}
 
@@ -43,7 +46,7 @@ def tell(session: Session, data: Data) -> int:
 
 @group.command(epilog=examples("hvlab quorum show", "hvlab quorum show --json"))
 def show(ctx: typer.Context, as_json: Json = False, lab: Lab = None, api: ApiUrl = None) -> None:
-    """Show every voter, the sum, and how many votes may be lost yet."""
+    """Show the voters, the vote count, and how many more votes can be lost."""
 
     async def command(session: Session) -> int:
         return tell(session, await session.api.get("/quorum"))
@@ -63,22 +66,32 @@ def show(ctx: typer.Context, as_json: Json = False, lab: Lab = None, api: ApiUrl
 def set_mode(
     ctx: typer.Context,
     mode: Annotated[
-        QuorumMode, typer.Argument(metavar="MODE", case_sensitive=False, help="Whose votes count.")
+        QuorumMode,
+        typer.Argument(
+            metavar="MODE",
+            case_sensitive=False,
+            help="Quorum mode: NodeMajority, NodeAndDiskMajority, NodeAndFileShareMajority or "
+            "DiskOnly.",
+        ),
     ],
     witness: Annotated[
         str | None,
-        typer.Option(metavar="PATH", help="A disk of the SAN, or a folder that all nodes reach."),
+        typer.Option(
+            metavar="PATH",
+            help="A SAN disk, or a folder that all nodes can reach. Required by every mode "
+            "except NodeMajority.",
+        ),
     ] = None,
     witness_name: Annotated[
-        str | None, typer.Option(metavar="WITNESS", help="What to call it.")
+        str | None, typer.Option(metavar="WITNESS", help="Display name of the witness.")
     ] = None,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Change mode and witness; nothing is taken offline, and no quorum may be lost by it.
+    """Change the quorum mode and witness.
 
-    Modes: NodeMajority, NodeAndDiskMajority, NodeAndFileShareMajority, DiskOnly.
+    Nothing is taken offline. The change is refused if the cluster would lose quorum.
     """
     body = wanted(mode, witness, witness_name)
 
@@ -95,23 +108,27 @@ def set_mode(
 )
 def force(
     ctx: typer.Context,
-    nodes: Annotated[list[str], typer.Argument(metavar="NODE...", help="Those that shall run.")],
+    nodes: Annotated[
+        list[str], typer.Argument(metavar="NODE...", help="Nodes that are to run the cluster.")
+    ],
     oath: Annotated[
         str | None,
         typer.Option(
             "--confirm",
             "--oath",
-            metavar="WORDS",
-            help=f'"{OATH}": look first. Left out: it is asked for, but never of a script.',
+            metavar="PHRASE",
+            help=f'Confirm with "{OATH}", after checking that this is true. Default: prompt. '
+            "Required in scripts and with --json.",
         ),
     ] = None,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Run on these nodes without a quorum; only their votes count until others return.
+    """Force the cluster to run on these nodes without a quorum.
 
-    If another node of the cluster runs as well, VMs run twice: the oath is that none does.
+    Only their votes count until other nodes return. If any other node is still running, VMs can run
+    twice, so you must confirm that none is.
     """
     call = Call(as_json, lab, api)
     swear(get_runner(ctx), call, oath)

@@ -1,4 +1,4 @@
-"""`hvlab resource`: the parts of groups, and what happens when one of them fails."""
+"""`hvlab resource`: the resources of groups and their failure policies."""
 
 from typing import Annotated
 
@@ -10,10 +10,13 @@ from cli.render import cluster
 from cli.session import ApiUrl, Call, Json, Lab, Session, examples, get_runner
 from cli.settings import settings
 
-Name = Annotated[str, typer.Argument(metavar="RESOURCE", help="The resource, in quotation marks.")]
+Name = Annotated[
+    str,
+    typer.Argument(metavar="RESOURCE", help="Name of the resource, in quotes if it has spaces."),
+]
 LISTS = ("PossibleOwners",)
 
-resource = typer.Typer(no_args_is_help=True, help="Resources: list, show, set, fail.")
+resource = typer.Typer(no_args_is_help=True, help="Manage the resources that make up groups.")
 
 
 @resource.command("list", epilog=examples("hvlab resource list", "hvlab resource list --json"))
@@ -56,13 +59,17 @@ def set_resource(
     ctx: typer.Context,
     name: Name,
     words: Annotated[
-        list[str], typer.Argument(metavar="NAME=VALUE...", help="Settings; lists with commas.")
+        list[str],
+        typer.Argument(
+            metavar="NAME=VALUE...",
+            help="Settings and their new values. Separate list items with commas.",
+        ),
     ],
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Change settings of a resource, all or none."""
+    """Change a resource's settings atomically: if one value is invalid, nothing changes."""
     body = {"settings": settings(words, LISTS)}
 
     async def command(session: Session) -> int:
@@ -77,11 +84,16 @@ def set_resource(
 def fail(
     ctx: typer.Context, name: Name, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
 ) -> None:
-    """Let it fail once, to see what its rules make of it."""
+    """Simulate one failure of a resource, to test its restart and failover policy."""
 
     async def command(session: Session) -> int:
         row = await session.api.post(path("resources", name, "fail"))
-        session.show(row, lambda: [f"{name} fails now; hvlab events tells what follows."])
+        session.show(
+            row,
+            lambda: [
+                f"Simulated a failure of {name}. See hvlab events for the cluster's response."
+            ],
+        )
         return DONE
 
     get_runner(ctx).run(Call(as_json, lab, api), command)

@@ -1,4 +1,4 @@
-"""`hvlab sconfig`: the menu by which a node is set up."""
+"""`hvlab sconfig`: the node configuration menu."""
 
 import typer
 
@@ -12,9 +12,9 @@ from cli.session import ApiUrl, Call, Json, Lab, Session, examples, get_runner
 def sconfig(
     ctx: typer.Context, node: Node, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
 ) -> None:
-    """Set up a node: its Failover Clustering feature, and how it is managed from elsewhere.
+    """Configure a node's Failover Clustering feature and remote management from a menu.
 
-    A script types the answers through a pipe. With --json it only tells how the node is set up.
+    Scripts can pipe in the answers. With --json, only prints the current configuration.
     """
 
     async def command(session: Session) -> int:

@@ -1,4 +1,4 @@
-"""`hvlab status`: the whole cluster at a glance."""
+"""`hvlab status`: a summary of the cluster."""
 
 import typer
 
@@ -14,7 +14,7 @@ async def show_status(session: Session) -> int:
 
 
 def status(ctx: typer.Context, as_json: Json = False, lab: Lab = None, api: ApiUrl = None) -> None:
-    """Show the cluster: quorum, nodes, networks, groups."""
+    """Show the cluster's quorum, nodes, networks and groups."""
     get_runner(ctx).run(Call(as_json, lab, api), show_status)
 
 

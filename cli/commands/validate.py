@@ -1,4 +1,4 @@
-"""`hvlab validate`: whether nodes are fit for a cluster, before one is formed and afterwards."""
+"""`hvlab validate`: cluster validation, before or after a cluster is formed."""
 
 from typing import Annotated
 
@@ -10,12 +10,12 @@ from cli.session import ApiUrl, Call, Data, Json, Lab, Session, examples, get_ru
 
 
 async def save(session: Session, number: int, file: str) -> None:
-    """Write the report of that validation into `file`."""
+    """Write the HTML report of validation `number` to `file`."""
     page = await session.api.get(f"/validations/{number}/report")
     try:
         session.write(file, page["html"], False)
     except OSError as exc:
-        raise BadWords(f"{file} cannot be written: {exc.strerror}") from exc
+        raise BadWords(f"cannot write {file}: {exc.strerror}") from exc
 
 
 def validate(
@@ -23,32 +23,38 @@ def validate(
     nodes: Annotated[
         list[str] | None,
         typer.Argument(
-            metavar="[NODE]...", help="Left out: all nodes. A member brings the others."
+            metavar="[NODE]...",
+            help="Nodes to test. Naming a cluster member includes all members. Default: all nodes.",
         ),
     ] = None,
     include: Annotated[
         list[str] | None,
-        typer.Option(metavar="TEST", help="Only this test or category; may be repeated."),
+        typer.Option(metavar="TEST", help="Run only this test or category. Can be repeated."),
     ] = None,
     ignore: Annotated[
         list[str] | None,
-        typer.Option(metavar="TEST", help="All but this test or category; may be repeated."),
+        typer.Option(metavar="TEST", help="Skip this test or category. Can be repeated."),
     ] = None,
     report: Annotated[
-        str | None, typer.Option(metavar="FILE", help="Write the whole report there, as HTML.")
+        str | None, typer.Option(metavar="FILE", help="Write the full HTML report to this file.")
     ] = None,
-    tests: Annotated[bool, typer.Option("--list", help="List the tests, and run none.")] = False,
-    kept: Annotated[bool, typer.Option("--kept", help="List earlier validations.")] = False,
+    tests: Annotated[
+        bool, typer.Option("--list", help="List the tests instead of running them.")
+    ] = False,
+    kept: Annotated[
+        bool, typer.Option("--history", "--kept", help="List earlier validations.")
+    ] = False,
     show: Annotated[
-        int | None, typer.Option(metavar="NUMBER", min=1, help="Show an earlier one again.")
+        int | None,
+        typer.Option(metavar="NUMBER", min=1, help="Show the result of an earlier validation."),
     ] = None,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Test whether nodes, their networks and their disks are fit for a cluster.
+    """Test whether nodes, networks and disks are suitable for a cluster.
 
-    Disks that are in use are left alone; the others hold afterwards what they held before.
+    Disks in use are skipped. The contents of the other disks are preserved.
     """
 
     async def command(session: Session) -> int:

@@ -1,4 +1,4 @@
-"""`hvlab why`: what explains how long something took, how it ended, or where a VM is."""
+"""`hvlab why`: explain a migration's duration or outcome, or a VM's state."""
 
 from typing import Annotated
 
@@ -13,17 +13,17 @@ from cli.session import ApiUrl, Call, Json, Lab, Session, examples, get_runner
 def why(
     ctx: typer.Context,
     name: Annotated[
-        str, typer.Argument(metavar="NAME", help="A VM, or the number of a migration attempt.")
+        str, typer.Argument(metavar="NAME", help="Name of a VM, or number of a migration attempt.")
     ],
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Say why a migration was slow, stopped its guest for long or failed; or why a VM is where it
-    is, does not run, or did not run for a while.
+    """Explain a slow or failed migration, or a VM's placement and downtime.
 
-    Causes come with their share of the time and with what the records say. What no record tells is
-    not guessed.
+    For a migration: why it was slow, paused its guest for long, or failed. For a VM: why it is on
+    its node, is not running, or was down. Each cause is listed with its share of the time and the
+    recorded evidence. Nothing is guessed where no record exists.
     """
     where = path("attempts" if name.isdecimal() else "vms", name, "why")
 

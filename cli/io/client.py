@@ -1,4 +1,4 @@
-"""HTTP to the coordinator. Only what certainly had no effect is asked again."""
+"""The API client: leader discovery, and retries of requests that certainly had no effect."""
 
 import asyncio
 import copy
@@ -14,48 +14,49 @@ from cli.sse import Heard
 PREFIX = "/api/v1"
 STATUS = f"{PREFIX}/status"
 PATIENCE_S = 3.0
-"""So long a coordinator may be restarting; for longer is nobody there."""
+"""How long to retry while a coordinator may be restarting."""
 
 AGAIN_AFTER_S = 0.1
 MISDIRECTED = 421
 NOT_HERE = (MISDIRECTED, 503)
-"""Nothing was done there: another coordinator leads, or none does yet."""
+"""Statuses that mean nothing was done: another coordinator is the leader, or there is none yet."""
 
 SETTLING = "view-pending"
-"""Refused, since members or votes have just changed: that goes by itself."""
+"""A transient refusal: membership or votes have just changed."""
 
 SETTLED_AFTER = 8
-"""So many times as long as for a coordinator is waited for that."""
+"""VIEW_PENDING is retried for this multiple of the client's timeout."""
 
 LED_WITHIN_S = 1.0
-"""So soon one of several coordinators says whether it leads; a frozen one never does."""
+"""Timeout for asking one of several coordinators whether it leads. A frozen one never answers."""
 
 
 class Client:
-    """The API at one address, or at those of several coordinators with commas between them:
-    then the one that leads is asked, since others know less of what nodes tell, or any if none
-    does. A call that changes something is sent anew only if it never arrived, or was answered
-    with 'not ready, nothing was done'.
+    """A client for one API URL, or for a comma-separated list with one URL for each coordinator.
+
+    Requests go to the leader, because followers have less of the nodes' reported state, or to any
+    coordinator if there is no leader. A mutating request is retried only if it never arrived or the
+    response says that nothing was done.
     """
 
     def __init__(self, url: str, *, patience_s: float = PATIENCE_S) -> None:
         self._urls = deque(one.strip().rstrip("/").removesuffix(PREFIX) for one in url.split(","))
         self.timeout_s = patience_s
         self._is_led = len(self._urls) == 1
-        """Whether the first URL is the leader's, as far as anybody knows."""
+        """Whether the first URL is believed to be the leader's."""
 
         self._prefix = PREFIX
         self._http = Http()
 
     def of(self, cluster: str) -> Self:
-        """The same, for that cluster of the lab."""
+        """Return a client for the named cluster of the same lab; "" means the first."""
         other = copy.copy(self)
         other._prefix = PREFIX + (path_of("clusters", cluster) if cluster else "")
         return other
 
     @property
     def url(self) -> str:
-        """Who is asked first."""
+        """The URL that is tried first."""
         return self._urls[0]
 
     async def get(self, path: str, **query: Any) -> Any:
@@ -99,20 +100,20 @@ class Client:
                 if loop.time() >= began + self._worth_asking_for_s(exc):
                     raise
             await asyncio.sleep(AGAIN_AFTER_S)
-            if len(self._urls) > 1:  # whoever led may lead no more
+            if len(self._urls) > 1:  # the leader may have changed
                 self._urls.rotate(-1)
                 await self._look_for_leader()
             url = self.url
 
     def _worth_asking_for_s(self, error: ShellError) -> float:
-        """Only what certainly had no effect, and may have one soon, is asked again."""
+        """Return how long to retry after `error`: 0 unless it is transient and had no effect."""
         if error.code == SETTLING:
             return SETTLED_AFTER * self.timeout_s
         is_away = isinstance(error, NoApi) or getattr(error, "status", None) in NOT_HERE
         return self.timeout_s if is_away else 0.0
 
     async def _look_for_leader(self) -> None:
-        """It comes first from now on, if there is one."""
+        """Move the leader's URL to the front, if there is a leader."""
         self._is_led = False
         for url in tuple(self._urls):
             try:
@@ -126,7 +127,9 @@ class Client:
                 return
 
     async def _leader(self) -> str:
-        """Where the coordinator leads that this one follows, as far as it knows."""
+        """Return the leader's URL as reported by the current coordinator, or else the current
+        URL.
+        """
         try:
             status = await self._http.ask(self.url, "GET", STATUS, None, None)
         except ShellError:
@@ -134,7 +137,7 @@ class Client:
         return str(status.get("leader_api") or self.url).rstrip("/").removesuffix(PREFIX)
 
     async def events(self, after: int) -> AsyncIterator[Heard]:
-        """Follow the event stream; a broken or gapped one goes on where it was."""
+        """Stream events. After a disconnect or a gap, resume from the last event received."""
         last = after
         loop = asyncio.get_running_loop()
         heard_at = loop.time()

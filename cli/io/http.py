@@ -1,4 +1,4 @@
-"""One question to a coordinator, or its event stream, over HTTP; and what each failure means."""
+"""A minimal HTTP client on h11 that maps each kind of failure to a CLI error."""
 
 import asyncio
 import base64
@@ -19,18 +19,18 @@ from cli.sse import EventReader, Heard, StreamTooLong
 CONNECTED_WITHIN_S, CLOSED_WITHIN_S = 15.0, 1.0
 
 ANSWER_WITHIN_S = 75.0
-"""The coordinator itself says after a minute that it does not know."""
+"""Longer than the 60 s after which the coordinator itself reports an unknown outcome."""
 
 SILENCE_S = 60.0
-"""The event stream says at least a comment more often than that."""
+"""The event stream sends at least a keep-alive comment more often than this."""
 
-LATE = "no answer in time"
+LATE = "timed out"
 PIECE_BYTES = 64 * 1024
 PORTS = {"http": 80, "https": 443}
 
 
 class Http:
-    """Asks, and remembers whom it trusts."""
+    """Sends requests, caching the TLS context between them."""
 
     async def ask(
         self,
@@ -40,8 +40,9 @@ class Http:
         params: dict[str, str] | None,
         body: dict[str, Any] | None,
     ) -> Any:
-        """The body of the answer, a success; ShellError says what else came of it, and whether it
-        may have been done.
+        """Send a request and return the JSON body of a successful response.
+
+        Otherwise raises a CliError; it is Inconclusive if the request may have taken effect.
         """
         headers = {} if body is None else {"Content-Type": "application/json"}
         content = b"" if body is None else json.dumps(body).encode()
@@ -52,16 +53,18 @@ class Http:
                     answer = await exchange.rest()
             except (OSError, h11.RemoteProtocolError) as exc:
                 said = str(exc) or LATE
-                if method == "GET":  # it has changed nothing
-                    raise NoApi(f"the API at {_shown(base)} broke off: {said}") from exc
+                if method == "GET":  # a GET changes nothing
+                    raise NoApi(
+                        f"lost the connection to the API at {_shown(base)}: {said}"
+                    ) from exc
                 raise Inconclusive(
-                    f"the API's answer was lost ({said}), so it may have been done: look with "
-                    "hvlab status before you ask again"
+                    f"the API's response was lost ({said}), so the operation may have happened: "
+                    "check hvlab status before retrying"
                 ) from exc
         return _read(base, status, answer)
 
     async def events(self, base: str, path: str, after: int) -> AsyncIterator[Heard]:
-        """The event stream behind that event, until it breaks off (NoApi)."""
+        """Stream the events after index `after`. Raises NoApi if the connection is lost."""
         reader = EventReader()
         headers = {"Accept": "text/event-stream", "Last-Event-ID": str(after)}
         async with self._connected(base, SILENCE_S) as exchange:
@@ -74,14 +77,15 @@ class Http:
                         yield heard
             except (OSError, h11.RemoteProtocolError, StreamTooLong) as exc:
                 why = str(exc) or LATE
-                raise NoApi(f"the event stream of {_shown(base)} broke off: {why}") from exc
+                raise NoApi(f"lost the event stream from {_shown(base)}: {why}") from exc
 
     @contextlib.asynccontextmanager
     async def _connected(
         self, base: str, silence_s: float | None = None
     ) -> AsyncIterator["Exchange"]:
-        """A connection of its own for each question: on a reused one nobody can tell whether a
-        request that met its end had arrived.
+        """Open a new connection for one request.
+
+        If a reused connection closes, there is no way to know whether the request arrived.
         """
         url = _split(base)
         trusted = self._authorities if url.scheme == "https" else None
@@ -91,9 +95,9 @@ class Http:
                     url.hostname, url.port or PORTS[url.scheme], ssl=trusted
                 )
         except OSError as exc:
-            number = exc.errno or 0  # below zero where a name was looked up
+            number = exc.errno or 0  # negative for name resolution errors
             why = os.strerror(number) if number > 0 else exc.strerror or str(exc) or LATE
-            raise NoApi(f"no API answers at {_shown(base)}: {why}") from exc
+            raise NoApi(f"cannot reach the API at {_shown(base)}: {why}") from exc
         try:
             yield Exchange(url, reader, writer, silence_s)
         finally:
@@ -105,7 +109,10 @@ class Http:
 
 
 class Exchange:
-    """One request and its answer; OSError if it breaks off, or is silent for `silence_s`."""
+    """One request and its response.
+
+    Raises OSError on a disconnect, or after `idle_timeout_s` without data.
+    """
 
     def __init__(
         self,
@@ -121,7 +128,7 @@ class Exchange:
     async def ask(
         self, method: str, path: str, params: dict[str, str], headers: dict[str, str], body: bytes
     ) -> int:
-        """Send it; the status of the answer."""
+        """Send the request and return the response's status."""
         target = f"{self._url.path}{path}" + (f"?{urlencode(params)}" if params else "")
         always = {"Content-Length": str(len(body)), "Connection": "close"}
         told = _who(self._url) | always | headers
@@ -133,10 +140,10 @@ class Exchange:
                 case h11.Response(status_code=status):
                     return status
                 case h11.ConnectionClosed():
-                    raise ConnectionResetError("it hung up without an answer")
+                    raise ConnectionResetError("connection closed without a response")
 
     async def pieces(self) -> AsyncIterator[bytes]:
-        """The body of the answer, as it comes."""
+        """Yield the response body as it arrives."""
         while isinstance(heard := await self._heard(), h11.Data):
             yield bytes(heard.data)
 
@@ -151,46 +158,48 @@ class Exchange:
 
 
 async def _closed(writer: asyncio.StreamWriter) -> None:
-    """Wait for the end, too: over TLS each side says it first, and until then its loop is busy."""
+    """Close the connection and wait for it, because a TLS shutdown needs the event loop on both
+    sides.
+    """
     writer.close()
     try:
         async with asyncio.timeout(CLOSED_WITHIN_S):
             await writer.wait_closed()
-    except OSError:  # TimeoutError is one of them
+    except OSError:  # includes TimeoutError
         writer.transport.abort()
 
 
 def _who(url: SplitResult) -> dict[str, str]:
-    """The server that is meant and, where the URL has them, the name and password for it."""
+    """Return the Host header, plus Authorization if the URL contains credentials."""
     named, _, host = url.netloc.rpartition("@")
     basic = base64.b64encode(unquote(named).encode()).decode()
     return {"Host": host} | ({"Authorization": f"Basic {basic}"} if named else {})
 
 
 def _shown(base: str) -> str:
-    """Without a password."""
+    """Return the URL without its credentials."""
     scheme, slashes, rest = base.partition("//")
     return scheme + slashes + rest.rpartition("@")[2]
 
 
 def _split(base: str) -> SplitResult:
-    """Its parts; NoApi if it is no URL."""
+    """Parse the URL. Raises NoApi if it is invalid."""
     with contextlib.suppress(ValueError):
         url = urlsplit(base)
         if url.scheme in PORTS and url.hostname and url.port != 0:
             return url
-    raise NoApi(f"{_shown(base)!r} is no URL: write it like http://127.0.0.1:8480")
+    raise NoApi(f"invalid URL {_shown(base)!r}: expected a value such as http://127.0.0.1:8480")
 
 
 def _read(base: str, status: int, content: bytes) -> Any:
     try:
         body: Any = json.loads(content) if content else {}
     except ValueError as exc:
-        raise NoApi(f"what answers at {_shown(base)} is no hvlab API") from exc
+        raise NoApi(f"the server at {_shown(base)} is not an hvlab API") from exc
     if status < 400:
         return body
     match body:
         case {"error": {"code": str(code), "message": str(message)}}:
             raise declined(status, code, message, dict(body))
         case _:
-            raise NoApi(f"what answers at {_shown(base)} is no hvlab API (status {status})")
+            raise NoApi(f"the server at {_shown(base)} is not an hvlab API (status {status})")

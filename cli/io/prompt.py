@@ -1,4 +1,4 @@
-"""The line that a person types into: history, completion, colours."""
+"""The line editor of `hvlab shell`: history, completion and syntax highlighting."""
 
 import functools
 import os
@@ -18,7 +18,7 @@ from cli.session import Complete
 
 
 class Choices(Completer):
-    """Offers what a function says of the text before the cursor."""
+    """Adapts a `Complete` function to prompt_toolkit."""
 
     def __init__(self, complete: Complete) -> None:
         self.complete = complete
@@ -31,7 +31,7 @@ class Choices(Completer):
 
 
 def kept() -> History:
-    """What was typed in earlier sessions; only of this one where it cannot be kept."""
+    """Return the persistent history, or an in-memory one if its file cannot be created."""
     state = os.environ.get("XDG_STATE_HOME") or Path.home() / ".local/state"
     file = Path(os.environ.get("HVLAB_HOME") or Path(state) / "hvlab") / "shell-history"
     try:
@@ -44,14 +44,14 @@ def kept() -> History:
 
 @functools.cache
 def coloured() -> Lexer:
-    """As PowerShell is written."""
+    """Return the PowerShell lexer."""
     from pygments.lexers.shell import PowerShellLexer  # type: ignore[import-untyped]
 
     return PygmentsLexer(PowerShellLexer)
 
 
 class Prompt:
-    """Remembers lines from one to the next."""
+    """Reads lines, with a history."""
 
     def __init__(
         self,
@@ -69,14 +69,16 @@ class Prompt:
         )
 
     def _lexer(self) -> Lexer | None:
-        """Getting the colours ready takes longer than showing a prompt, which has none yet."""
+        """Return None while the line is empty, so that loading the lexer does not delay the
+        prompt.
+        """
         return coloured() if self._session.default_buffer.text else None
 
     async def line(self, prompt: str, complete: Complete) -> str | None:
-        """One line; None after Ctrl-D, Interrupted after Ctrl-C."""
+        """Read one line. Return None on Ctrl-D; raise Interrupted on Ctrl-C."""
         try:
             return await self._session.prompt_async(prompt, completer=Choices(complete))
         except EOFError:
             return None
         except KeyboardInterrupt:
-            raise Interrupted("dropped") from None
+            raise Interrupted("interrupted") from None

@@ -1,4 +1,4 @@
-"""Carries commands out: finds the API, opens a session, and turns all that ends one into a code."""
+"""Runs a command: finds the API, opens a session, and maps every outcome to an exit code."""
 
 import asyncio
 import json
@@ -22,23 +22,23 @@ from cli.session import Call, Command
 T = TypeVar("T")
 
 INTERRUPTED = 130
-STOPPED = "stopped before it was done"
+STOPPED = "interrupted before completion"
 
 FindApi = Callable[[str | None], str]
-"""The URL of the lab of that name, or of the only one; raises when there is none."""
+"""Returns the API URL of the named lab, or of the only running one. Raises if there is none."""
 
 Program = Callable[[str], typer.Typer]
-"""Its commands, or at least those that the first word of a call may mean."""
+"""Builds the Typer program, with at least the commands that the first argument may refer to."""
 
 
 def no_labs(name: str | None) -> str:
-    """How a shell without a lab beside it finds an API: not at all."""
-    asked = "no API is given" if name is None else f"lab {name!r} is unknown here"
-    raise NoApi(f"{asked}: say --api URL, or set HVLAB_API")
+    """Raise NoApi. This is the `FindApi` of a CLI that has no access to local labs."""
+    asked = "no API given" if name is None else f"cannot look up lab {name!r} from here"
+    raise NoApi(f"{asked}: pass --api URL or set HVLAB_API")
 
 
 def typed_line(question: str) -> str | None:
-    """A line from the terminal; None where there is none, so that no script waits for ever."""
+    """Prompt on the terminal. Return None without one, so that scripts never block."""
     if not sys.stdin.isatty():
         return None
     sys.stderr.write(f"{question} ")
@@ -47,7 +47,7 @@ def typed_line(question: str) -> str | None:
 
 
 class LiveRunner:
-    """The desk of a real program."""
+    """The `CommandRunner` that uses the real network and terminal."""
 
     def __init__(
         self,
@@ -67,7 +67,7 @@ class LiveRunner:
         self._cluster = ""
 
     def api_for(self, call: Call) -> str:
-        """What was said counts more than the environment, and that more than what runs."""
+        """Return the API URL: from the options, else from $HVLAB_API, else from the running lab."""
         if call.api is not None:
             return call.api
         if call.lab is None and (url := os.environ.get("HVLAB_API")):
@@ -95,7 +95,7 @@ class LiveRunner:
 
 
 def run(work: Coroutine[Any, Any, T]) -> T:
-    """Do it on the loop of the programs; Ctrl-C cancels it and lets it end in order."""
+    """Run `work` on uvloop. Ctrl-C cancels it, lets it clean up, and raises Interrupted."""
     try:
         with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
             return runner.run(work)
@@ -109,14 +109,14 @@ def invoke(
     runner: LiveRunner,
     known: tuple[type[Exception], ...] = (ShellError,),
 ) -> int:
-    """Carry out one call of the program and return its exit code; nothing ends in a traceback.
+    """Run one command line and return its exit code. Errors are printed without a traceback.
 
-    `known` errors have a sentence of their own and, as `exit_code`, the code to end with.
+    Errors of the `known` types supply their own message and `exit_code`.
     """
     try:
         command = typer.main.get_group(program(words[0] if words else ""))
         code = command(args=list(words), prog_name="hvlab", standalone_mode=False, obj=runner)
-        # Typer's own code for Ctrl-C is none of those that scripts are promised.
+        # Typer's exit code for Ctrl-C is not one of hvlab's documented codes.
         if code == INTERRUPTED:
             return _say(runner, words, Interrupted(STOPPED), FAILED)
         return int(code or 0)
@@ -127,13 +127,13 @@ def invoke(
     except Exception as exc:
         if os.environ.get("HVLAB_DEBUG"):
             traceback.print_exc()
-        message = f"hvlab has a fault of its own ({type(exc).__name__}: {exc})"
-        hint = "set HVLAB_DEBUG=1 to see where"
+        message = f"internal error ({type(exc).__name__}: {exc})"
+        hint = "set HVLAB_DEBUG=1 for a traceback"
         return _say(runner, words, ShellError(f"{' '.join(message.split())}: {hint}"), FAILED)
 
 
 class BadCall(ShellError):
-    """What typer has to say about the words of a call, as one sentence."""
+    """A Typer usage error, reformatted as one line."""
 
     exit_code = OFF
     code = "bad-words"
@@ -145,7 +145,7 @@ class BadCall(ShellError):
         for words, instead in (("Value error, ", ""), (". Did you mean", ", did you mean")):
             said = said.replace(words, instead)
         message = " ".join(said.split()).rstrip(".?")
-        super().__init__(f"{message or 'a command is missing'}: see {where} --help")
+        super().__init__(f"{message or 'missing command'}: see {where} --help")
 
 
 def _say(runner: LiveRunner, words: Sequence[str], error: Exception, code: int) -> int:
@@ -158,5 +158,5 @@ def _say(runner: LiveRunner, words: Sequence[str], error: Exception, code: int) 
 
 
 def main(program: Program, desk: LiveRunner, known: tuple[type[Exception], ...]) -> None:
-    """The end of a console script."""
+    """Run the program on `sys.argv` and exit with its code."""
     sys.exit(invoke(program, sys.argv[1:], desk, known))

@@ -1,4 +1,4 @@
-"""The session of a person at a terminal, or of a script behind a pipe."""
+"""The `Session` implementation for a terminal or a pipe."""
 
 import asyncio
 import contextlib
@@ -20,12 +20,15 @@ from cli.session import Call, Complete, Renderables
 LOOK_EVERY_S = 0.1
 
 SHOWN_WITHIN_S = 0.2
-"""By then a prompt stands there, or nearly."""
+"""Background work starts after this delay, by when the prompt is usually on screen."""
 
 
 @contextlib.contextmanager
 def ended_by_ctrl_c() -> Iterator[None]:
-    """Inside, it ends at once what waits for the person: the loop would hear of it only later."""
+    """Let Ctrl-C interrupt a blocking read at once.
+
+    The event loop would see the signal only afterwards.
+    """
     before = signal.signal(signal.SIGINT, signal.default_int_handler)
     try:
         yield
@@ -36,7 +39,7 @@ def ended_by_ctrl_c() -> Iterator[None]:
 
 
 class Presses:
-    """Counts Ctrl-C, and wakes whoever rests."""
+    """Counts Ctrl-C presses and wakes a sleeping session."""
 
     def __init__(self) -> None:
         self.count = 0
@@ -48,7 +51,7 @@ class Presses:
 
 
 class LiveSession:
-    """Speaks to one API and prints on two consoles."""
+    """A session with one API client and consoles for stdout and stderr."""
 
     def __init__(
         self,
@@ -71,7 +74,7 @@ class LiveSession:
 
     def show(self, data: Any, people: Callable[[], Renderables]) -> None:
         if self.call.as_json:
-            # Not through rich, which would wrap it at the width of the terminal.
+            # Bypass rich, which would wrap the JSON at the terminal's width.
             self.out.file.write(json.dumps(data) + "\n")
             self.out.file.flush()
             return
@@ -105,7 +108,7 @@ class LiveSession:
         if not sys.stdin.isatty():
             return sys.stdin.readline() or None
         if self._read_line is None:
-            from cli.io.prompt import Prompt  # which other commands need not load
+            from cli.io.prompt import Prompt  # slow to import, and rarely needed
 
             self._read_line = Prompt().line
         return await self._read_line(prompt, complete)
@@ -117,7 +120,7 @@ class LiveSession:
                 self.out.print(question, end=" ", markup=False, highlight=False, soft_wrap=True)
                 answer = sys.stdin.readline()
             finally:
-                if not (answer and sys.stdin.isatty()):  # a terminal has shown what was typed
+                if not (answer and sys.stdin.isatty()):  # a terminal has already echoed it
                     self.out.print(answer.strip(), markup=False, highlight=False, soft_wrap=True)
         return answer or None
 
@@ -134,7 +137,7 @@ class LiveSession:
             await task
         except asyncio.CancelledError:
             if not task.cancelled():
-                raise  # the shell itself is to end
+                raise  # the whole shell is being cancelled
             raise Interrupted("stopped") from None
         finally:
             loop.remove_signal_handler(signal.SIGINT)

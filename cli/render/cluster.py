@@ -1,4 +1,4 @@
-"""What the families `cluster`, `node`, `network`, `group` and `resource` show to people."""
+"""Output of `hvlab cluster`, `node`, `network`, `group` and `resource`."""
 
 from collections.abc import Iterable
 from typing import Any
@@ -10,11 +10,11 @@ from cli.session import Renderables
 from protocol.units import exact_size, format_size
 
 UNLIMITED = 2**32 - 1
-"""How the field writes 'no limit' and 'as its type has it'."""
+"""The value that Windows uses for "no limit" and for "use the resource type's default"."""
 
 
 def value(of: Any) -> str:
-    """A setting; a sign for the field's number that means none."""
+    """Format a setting, marking UNLIMITED as "(none)"."""
     return f"{of} (none)" if of == UNLIMITED else text(of)
 
 
@@ -40,15 +40,15 @@ def cluster(status: Row, rows: Iterable[Row]) -> Renderables:
 
 
 def clusters(rows: Iterable[Row], free: Iterable[str]) -> Renderables:
-    """Each with its nodes, and by which validation they came in."""
+    """Render each cluster's nodes, with the last validation before each joined."""
     cells = [
         [row["name"], node["name"], node["state"], _validated(node["validation"])]
         for row in rows
         for node in row["nodes"]
     ]
     names = ", ".join(free) or "none"
-    headings = ("cluster", "node", "state", "last validation before it was taken in")
-    return [table("Clusters", headings, cells), f"Nodes of no cluster: {names}"]
+    headings = ("cluster", "node", "state", "last validation before joining")
+    return [table("Clusters", headings, cells), f"Nodes in no cluster: {names}"]
 
 
 def _validated(found: Row | None) -> str:
@@ -56,9 +56,9 @@ def _validated(found: Row | None) -> str:
 
 
 def range_of(row: Row) -> str:
-    """What may be set, with its unit."""
+    """Format a property's allowed range and unit."""
     if not row.get("writable", True):
-        return "read only"
+        return "read-only"
     unit = f" {row['unit']}" if row.get("unit") else ""
     if row.get("least") is None or row.get("most") is None:
         return unit.strip() or "-"
@@ -108,9 +108,12 @@ def node(row: Row) -> Renderables:
 
 
 def free(row: Row) -> str:
-    """What VMs may still have; images of VMs that left give way to them."""
+    """Format the memory available to VMs.
+
+    It includes cached images, which are evicted on demand.
+    """
     kept = row.get("memory_kept_bytes")
-    of_it = f", {format_size(kept)} of it kept images" if kept else ""
+    of_it = f", including {format_size(kept)} of cached memory images" if kept else ""
     return f"{format_size(row.get('memory_free_bytes'))}{of_it}"
 
 
@@ -148,10 +151,10 @@ def network(row: Row) -> Renderables:
 
 
 def migration_networks(data: Row) -> Renderables:
-    rule = "as it was set" if data["order"] else "by the default rule"
-    lines = [f"Live migration tries, {rule}: {text(data['effective'])}."]
+    rule = "configured order" if data["order"] else "default order"
+    lines = [f"Live migration networks ({rule}): {text(data['effective'])}."]
     if data["exclude"]:
-        lines.append(f"It never uses: {text(data['exclude'])}.")
+        lines.append(f"Excluded: {text(data['exclude'])}.")
     if data.get("warning"):
         lines.append(f"Warning: {data['warning']}")
     return ["\n".join(lines)]
@@ -162,7 +165,7 @@ def groups(rows: Iterable[Row]) -> rich.table.Table:
         [row["name"], row["state"], text(row["owner"]), text(row["epoch"]), text(row.get("reason"))]
         for row in rows
     ]
-    return table("Groups", ("name", "state", "owner", ">epoch", "remark"), cells)
+    return table("Groups", ("name", "state", "owner", ">epoch", "reason"), cells)
 
 
 def settings_table(row: Row) -> list[rich.table.Table]:
@@ -176,7 +179,7 @@ def group(row: Row) -> Renderables:
         ("state", row["state"]),
         ("owner", text(row["owner"])),
         ("epoch", text(row["epoch"])),
-        ("remark", text(row.get("reason"))),
+        ("reason", text(row.get("reason"))),
     ]
     return [
         fields(str(row["name"]), facts),

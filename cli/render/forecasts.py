@@ -1,19 +1,26 @@
-"""What was foretold, as tables and sentences for people."""
+"""Output of migration and drain estimates."""
 
 from collections.abc import Mapping
 from typing import Any
 
 from cli.render.tables import table, text
 from cli.session import Renderables
-from protocol.units import format_count, format_duration, format_ms, format_rate, format_size
+from protocol.units import (
+    format_count,
+    format_duration,
+    format_ms,
+    format_rate,
+    format_size,
+    plural,
+)
 
 Row = Mapping[str, Any]
 
-BOUND = "Brackets hold what it may come to, for what was seen of the guest and of the wire."
+BOUND = "Ranges in parentheses reflect the variation observed in the guest and the network."
 
 
 def estimate(data: Row) -> Renderables:
-    """The guest's curve, and what each policy would make of a migration."""
+    """Render the guest's dirty-page curve and the prediction for each policy."""
     wire = data["wire_bytes_per_s"]
     speed = (
         f"{format_rate(wire['likely'])} ({format_rate(wire['least'])} to "
@@ -21,12 +28,12 @@ def estimate(data: Row) -> Renderables:
     )
     lines = [
         f"{data['vm']} from {data['source']} to {text(data['target'])}",
-        f"Wire: {speed}, from {data['basis']}.",
+        f"Throughput: {speed}, based on {data['basis']}.",
     ]
     if data["zero_share"] > 0.005:
         lines.append(f"Zero pages: {data['zero_share'] * 100:.0f} %.")
     if data["packed_share"] < 1:
-        lines.append(f"Compressed, {data['packed_share'] * 100:.0f} % of the bytes are left.")
+        lines.append(f"Compressed size: {data['packed_share'] * 100:.0f} % of the original.")
     tables = (curve(data["curve"]), policies(data["policies"]))
     return ["\n".join(lines), *tables, *map(_ending, data["policies"]), BOUND]
 
@@ -45,8 +52,8 @@ def curve(points: list[Row]) -> Any:
         ]
         for point in points
     ]
-    headings = (">within", ">written", ">from, to", ">a second")
-    return table("What the guest writes, each page counted once", headings, rows)
+    headings = (">interval", ">dirtied", ">range", ">rate")
+    return table("Memory dirtied by the guest (each page counted once)", headings, rows)
 
 
 def policies(rows: list[Row]) -> Any:
@@ -61,7 +68,7 @@ def policies(rows: list[Row]) -> Any:
         for row in rows
     ]
     headings = ("policy", ">rounds", ">sent", ">total", ">blackout")
-    return table("A migration by each policy", headings, cells)
+    return table("Predicted migration, by policy", headings, cells)
 
 
 def _in_cell(figure: Row, said: Any) -> str:
@@ -74,7 +81,7 @@ def _figure(figure: Row, said: Any, between: str = " ") -> str:
 
 
 def drain(data: Row) -> Renderables:
-    """In which order, whereto, and how long."""
+    """Render a drain estimate: each VM's order, target and predicted duration."""
     rows = [
         [
             *(str(place), str(row["vm"]), str(row["target"])),
@@ -83,22 +90,22 @@ def drain(data: Row) -> Renderables:
         ]
         for place, row in enumerate(data["vms"], start=1)
     ]
-    title = f"Draining {data['node']}, {'one' if data['at_once'] == 1 else data['at_once']} at once"
-    headings = (">order", "VM", "to", ">total", ">blackout")
-    parts: list[Any] = [table(title, headings, rows)] if rows else [f"{title}: nothing has to move"]
+    title = f"Draining {data['node']}, {plural(data['at_once'], 'VM')} at a time"
+    headings = (">order", "VM", "target", ">total", ">blackout")
+    parts: list[Any] = [table(title, headings, rows)] if rows else [f"{title}: nothing to move"]
     parts += [f"{row['vm']} stays: {row['reason']}" for row in data["stay"]]
     if rows:
-        parts.append(f"All of it: {_figure(data['total_s'], format_duration)}.")
+        parts.append(f"Total: {_figure(data['total_s'], format_duration)}.")
     return parts
 
 
 def score(data: Row, took_s: float) -> str:
-    """What a drain took, against what was foretold."""
+    """Compare a drain's actual duration with the prediction."""
     total = data["total_s"]
     off = (took_s - total["likely"]) / max(took_s, 1e-9)
     inside = "within" if total["least"] <= took_s <= total["most"] else "outside"
     bounds = f"{format_duration(total['least'])} to {format_duration(total['most'])}"
     return (
-        f"Foretold {format_duration(total['likely'])}, took {format_duration(took_s)} "
-        f"({off:+.0%}; {inside} {bounds})."
+        f"Predicted {format_duration(total['likely'])}, took {format_duration(took_s)} "
+        f"({off:+.0%}; {inside} the range of {bounds})."
     )

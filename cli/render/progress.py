@@ -1,4 +1,4 @@
-"""How far migrations are: a bar for each on a terminal, a line for each round elsewhere."""
+"""Migration progress: a bar for each migration on a terminal, plain lines elsewhere."""
 
 from collections.abc import Iterable, Mapping
 from types import TracebackType
@@ -10,27 +10,12 @@ import rich.progress
 from protocol.names import PAGE_BYTES, Step
 from protocol.units import format_rate, format_size
 
-STEPS = {
-    Step.REQUEST: "checking",
-    Step.ADMISSION: "admitting",
-    Step.RESERVE: "reserving memory",
-    Step.CONNECT: "connecting",
-    Step.FIRST_ROUND: "round 0, all pages",
-    Step.ROUND: "dirty pages",
-    Step.STOP_DECISION: "stop decided",
-    Step.PAUSE: "pausing the guest",
-    Step.LAST_PAGES: "last pages",
-    Step.STORAGE: "storage",
-    Step.COMMIT: "commit",
-    Step.RESUME: "resuming",
-    Step.ANNOUNCE: "announcing",
-    Step.PULL: "bringing the missing pages",
-}
+DESCRIPTIONS = {step.value: step.description for step in Step}
 AFTER_COPYING = {"S8", "S9", "S10", "S11", "S12", "S13", "S14"}
 
 
 def step_of(attempt: Mapping[str, Any]) -> str:
-    """The step that an open attempt is in; empty once it has ended."""
+    """Return the ID of the attempt's current step, or "" once it has ended."""
     return str((attempt.get("live") or {}).get("step") or "")
 
 
@@ -40,7 +25,7 @@ def sent_bytes(attempt: Mapping[str, Any]) -> int:
 
 
 def rate_bytes_per_s(attempt: Mapping[str, Any]) -> float | None:
-    """How fast pages travel: by the rounds that have ended, else by what was seen so far."""
+    """Return the copy rate over the completed rounds or, before the first ends, the rate so far."""
     rounds = attempt.get("rounds") or []
     seconds = sum(one["seconds"] for one in rounds)
     if seconds > 0:
@@ -52,33 +37,33 @@ def rate_bytes_per_s(attempt: Mapping[str, Any]) -> float | None:
 
 
 def fraction(attempt: Mapping[str, Any]) -> float | None:
-    """What part of the way is done; None while nobody can say."""
+    """Return the estimated fraction completed, or None if it is not known yet."""
     if ended(attempt):
         return 1.0
     live = attempt.get("live") or {}
     if step_of(attempt) in AFTER_COPYING:
         return 0.99
     total, sent = live.get("pages_total") or 0, live.get("pages_sent") or 0
-    # Rounds of dirty pages come on top of all pages, so copying alone never reaches the end.
+    # Dirty-page rounds follow the first full copy, so copying alone never reaches 100 %.
     return min(0.95, sent / total * 0.9) if total and sent else None
 
 
 def ended(attempt: Mapping[str, Any]) -> bool:
-    """Decided and cleaned up on both sides: the record is complete."""
+    """Return whether the outcome is decided and both nodes have cleaned up."""
     return attempt.get("outcome") is not None and attempt.get("ended_at", 0) is not None
 
 
 def sentence(attempt: Mapping[str, Any]) -> str:
-    """What an attempt is doing, on one line."""
+    """Describe the attempt's current activity in one line."""
     live = attempt.get("live") or {}
     if attempt.get("state") == "Queued":
-        return f"waits: {attempt['reason']}".rstrip(".")
+        return f"queued: {attempt['reason']}".rstrip(".")
     step = step_of(attempt)
-    known = {one.value: word for one, word in STEPS.items()}
-    doing = f"{step} {known.get(step, '')}".strip() or str(attempt.get("outcome") or "waiting")
-    if step == Step.ROUND.value and live.get("round") is not None:
-        doing = f"{step} round {live['round']}"
-    words = [doing]
+    words = [DESCRIPTIONS.get(step, step) or str(attempt.get("outcome") or "waiting")]
+    if step == Step.FIRST_ROUND.value:
+        words.append("round 0")
+    elif step == Step.ROUND.value and live.get("round") is not None:
+        words.append(f"round {live['round']}")
     if sent := sent_bytes(attempt):
         words.append(format_size(sent))
     if rate := rate_bytes_per_s(attempt):
@@ -91,7 +76,10 @@ def title(attempt: Mapping[str, Any]) -> str:
 
 
 class Bars:
-    """Shows attempts while they last. On a pipe or in a log, a line whenever the step changes."""
+    """Displays running migrations.
+
+    Without a terminal, prints a line whenever the status changes.
+    """
 
     def __init__(self, console: rich.console.Console, *, silent: bool = False) -> None:
         self._console, self._silent = console, silent

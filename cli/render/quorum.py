@@ -1,33 +1,34 @@
-"""Quorum as a picture: a line for each voter, the sum, and what may fail yet."""
+"""Output of `hvlab quorum`: the voters, the vote count and the failures that can be tolerated."""
 
 from typing import Any
 
 from cli.render.tables import Row, table, text
 from cli.session import Renderables
+from protocol.units import plural
 
 PRESENT, ABSENT, LINE = "#", ".", "|"
 
 KINDS = {"Disk": "disk witness", "FileShare": "file share witness"}
 FOUND = {
     "Held": "held",
-    "Free": "free, nobody holds it",
-    "Contending": "being taken",
-    "Other": "held by a node that is not heard",
+    "Free": "free, not held",
+    "Contending": "being acquired",
+    "Other": "held by an unreachable node",
     "Unreachable": "unreachable",
-    "Newer": "knows a newer configuration",
-    "Unknown": "not looked at yet",
+    "Newer": "has a newer configuration",
+    "Unknown": "not checked yet",
 }
 
 
 def quorum(data: Row) -> Renderables:
-    """All of `hvlab quorum show`."""
+    """Render the output of `hvlab quorum show`."""
     if data.get("mode") is None:
-        return ["No cluster has been formed, so nobody votes."]
+        return ["No cluster has been formed, so there are no votes."]
     parts: list[Any] = [headline(data)]
     if data.get("forced"):
-        parts.append("FORCED: an operator has sworn that no other node runs.")
+        parts.append("FORCED: an operator confirmed that no other node is running.")
     if data.get("pending"):
-        parts.append("A changed configuration is written, but does not hold yet.")
+        parts.append("A configuration change is written but not yet committed.")
     rows = [_node(one) for one in data["nodes"]]
     if data.get("witness"):
         rows.append(_witness(data["witness"]))
@@ -39,13 +40,13 @@ def quorum(data: Row) -> Renderables:
 def headline(data: Row) -> str:
     state = "quorum" if data["has_quorum"] else "NO QUORUM"
     return (
-        f"{data['mode']}: {state}, {data['present']} of {data['votes']} votes are there and "
-        f"{data['needed']} are needed"
+        f"{data['mode']}: {state}, {data['present']} of {plural(data['votes'], 'vote')} present, "
+        f"{data['needed']} needed"
     )
 
 
 def bar(data: Row) -> str:
-    """A sign for each vote; the line stands behind the last that is needed."""
+    """Draw one character for each vote, with a line after the last vote needed for quorum."""
     signs = PRESENT * data["present"] + ABSENT * (data["votes"] - data["present"])
     return f"[{signs[: data['needed']]}{LINE}{signs[data['needed'] :]}]"
 
@@ -54,7 +55,7 @@ def _node(one: Row) -> list[str]:
     votes = str(one["votes"])
     if one["weight"] == 0:
         votes = "0 (weight 0)"
-    state = "heard" if one["counted"] and one["state"] == "Down" else one["state"]
+    state = "reachable" if one["counted"] and one["state"] == "Down" else one["state"]
     return [one["name"], "node", state, votes, _counted(one)]
 
 

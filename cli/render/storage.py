@@ -1,4 +1,4 @@
-"""What the families `disk` and `csv` show to people."""
+"""Output of `hvlab disk` and `hvlab csv`."""
 
 from collections.abc import Iterable
 from typing import Any
@@ -8,7 +8,7 @@ import rich.table
 from cli.render.cluster import fields
 from cli.render.tables import Row, table, text
 from cli.session import Renderables
-from protocol.units import format_size
+from protocol.units import format_size, plural
 
 
 def disks(rows: Iterable[Row]) -> rich.table.Table:
@@ -46,7 +46,7 @@ def disk(row: Row) -> Renderables:
         ("volume", text(row["volume"])),
         ("registered", text(row["registered"])),
         ("to be fenced", text(row["to_be_fenced"])),
-        ("remark", text(row["reason"])),
+        ("reason", text(row["reason"])),
     ]
     cells = [
         [one["node"], f"{one['up']} of {one['of']}", "yes" if one["registered"] else "no"]
@@ -86,15 +86,17 @@ def volume(row: Row) -> Renderables:
         ("VMs", text(row["vms"])),
         ("being removed", text(row.get("being_removed"))),
         ("moving to", text(row["moving_to"])),
-        ("remark", text(row["reason"])),
+        ("reason", text(row["reason"])),
     ]
     cells = [[one["node"], one["access"], text(one["reason"])] for one in row["nodes"]]
-    return [fields(str(row["name"]), facts), table("Nodes", ("node", "access", "why"), cells)]
+    return [fields(str(row["name"]), facts), table("Nodes", ("node", "access", "reason"), cells)]
 
 
 def checked(data: Row) -> Renderables:
-    """What the owner found, a line for each thing that is off."""
+    """Render the result of a volume check, with one line for each error."""
     if data["sound"]:
-        return [f"{data['volume']} is sound: {data['files']} files, nothing is off."]
-    parts: list[Any] = [f"{data['volume']} is DAMAGED, in {len(data['findings'])} places:"]
+        return [f"{data['volume']}: {plural(data['files'], 'file')} checked, no errors."]
+    parts: list[Any] = [
+        f"{data['volume']} is DAMAGED: {plural(len(data['findings']), 'error')} found."
+    ]
     return [*parts, *data["findings"]]

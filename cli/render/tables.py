@@ -1,4 +1,4 @@
-"""What the API answers, as tables for people."""
+"""Table helpers, and the output for cluster status, VMs, migration records and events."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
@@ -17,16 +17,17 @@ from protocol.units import (
     format_ms,
     format_rate,
     format_size,
+    plural,
 )
 
 Row = Mapping[str, Any]
 
 ROLES: Mapping[Any, str] = {0: "none", 1: "cluster", 3: "cluster and client"}
-"""What a network's role of 2008 R2 means."""
+"""The network roles of Windows Server 2008 R2."""
 
 
 def table(title: str, headings: Sequence[str], rows: Iterable[Sequence[str]]) -> rich.table.Table:
-    """A table; a heading that begins with `>` stands over numbers."""
+    """Build a table. A heading that starts with `>` right-aligns its column."""
     made = rich.table.Table(
         title=title, title_justify="left", box=rich.box.SIMPLE_HEAD, padding=(0, 1, 0, 0)
     )
@@ -42,7 +43,7 @@ def table(title: str, headings: Sequence[str], rows: Iterable[Sequence[str]]) ->
 
 
 def text(value: Any) -> str:
-    """A field as it stands; nothing is a dash."""
+    """Format a field: a list with commas, an empty value as a dash."""
     if value is None or value == "":
         return "-"
     if isinstance(value, list | tuple):
@@ -52,10 +53,10 @@ def text(value: Any) -> str:
 
 
 def status(data: Row) -> Renderables:
-    """The whole cluster on a screen."""
+    """Render the output of `hvlab status`."""
     if not data.get("cluster"):
         available = text(data.get("available") or [])
-        return [f"No cluster has been formed. Nodes that are in none: {available}"]
+        return [f"No cluster has been formed. Available nodes: {available}"]
     head = "\n".join(heading(data))
     parts: list[Any] = [head, nodes(data["nodes"]), networks(data["networks"])]
     if data["groups"]:
@@ -64,34 +65,36 @@ def status(data: Row) -> Renderables:
         rows = [_cells(one, "name", "state", "owner", "path") for one in data["volumes"]]
         parts.append(table("Volumes", ("name", "state", "owner", "path"), rows))
     if data.get("available"):
-        parts.append(f"Nodes that are in no cluster: {text(data['available'])}")
+        parts.append(f"Nodes in no cluster: {text(data['available'])}")
     return parts
 
 
 def heading(data: Row) -> list[str]:
-    """Quorum, who leads, and why something waits: each on a line."""
+    """Return the status header: quorum, witness, leader, and anything that is blocked."""
     quorum = data["quorum"]
     state = "quorum" if quorum["has_quorum"] else "NO QUORUM"
     lines = [
-        f"Cluster {data['cluster']}: {state}, {quorum['present']} of {quorum['votes']} votes "
-        f"({quorum['needed']} needed, {quorum['mode']})"
+        f"Cluster {data['cluster']}: {state}, {quorum['present']} of "
+        f"{plural(quorum['votes'], 'vote')} ({quorum['needed']} needed, {quorum['mode']})"
     ]
     if witness := quorum.get("witness"):
         holder = f" by {witness['holder']}" if witness.get("holder") else ""
         lines.append(f"Witness {witness['name']}: {witness['state']}{holder}")
     if quorum.get("forced"):
-        lines.append("Quorum is FORCED: an operator has sworn that no other node runs.")
-    leads = f"Coordinator {text(data.get('leader'))} leads under term {text(data.get('term'))}"
+        lines.append("Quorum is FORCED: an operator confirmed that no other node is running.")
+    leads = f"Coordinator {text(data.get('leader'))} is the leader in term {text(data.get('term'))}"
     if not data.get("leader"):
-        leads = f"No coordinator leads here; the newest term is {text(data.get('term'))}"
+        leads = f"No coordinator is the leader; the latest term is {text(data.get('term'))}"
     if data.get("followers"):
-        leads += f"; {text(data['followers'])} stand by"
+        leads += f"; standby: {text(data['followers'])}"
     lines.append(leads)
     if data.get("waiting") and not data.get("leader"):
-        lines.append(f"Failover waits, and guests run on where they may: {data['waiting']}")
+        lines.append(
+            f"Failover is on hold, and guests keep running where they can: {data['waiting']}"
+        )
     elif data.get("waiting"):
         lines.append(data["waiting"])
-    lines += [f"{one['group']} waits: {one['reason']}" for one in data.get("waits") or []]
+    lines += [f"{one['group']} is waiting: {one['reason']}" for one in data.get("waits") or []]
     return lines
 
 
@@ -126,12 +129,12 @@ def vms(rows: Iterable[Row]) -> rich.table.Table:
         ]
         for row in rows
     ]
-    headings = ("name", "state", "node", ">epoch", ">memory", "workload", ">steps", ">dirtied")
+    headings = ("name", "state", "node", ">epoch", ">memory", "workload", ">steps", ">dirty rate")
     return table("VMs", headings, cells)
 
 
 def vm(row: Row) -> rich.table.Table:
-    """One VM, a line for each field."""
+    """Render one VM, with a line for each field."""
     rows = [
         ["state", text(row.get("state")) + (" (saved)" if row.get("saved") else "")],
         ["node", text(row.get("node"))],
@@ -142,24 +145,24 @@ def vm(row: Row) -> rich.table.Table:
         *processor(row),
         *([["address", text(row["address"])]] if row.get("address") else []),
         *([["clients", "proxied"]] if row.get("proxied") else []),
-        ["guest's steps", format_count(row.get("steps"))],
-        ["dirtied", format_rate(row.get("dirty_bytes_per_s"))],
+        ["guest steps", format_count(row.get("steps"))],
+        ["dirty rate", format_rate(row.get("dirty_bytes_per_s"))],
         ["migration", text(row.get("attempt"))],
     ]
     return table(str(row["name"]), ("field", "value"), rows)
 
 
 def processor(row: Row) -> list[list[str]]:
-    """What a node has, or what of it a guest was given."""
+    """Return table rows for a node's processor, or for the one that a guest sees."""
     has = row.get("processor")
     if not has:
         return [["processor", "-"]]
     which = f"{has['maker']} {has['name']}, family {has['family']}, model {has['model']}"
-    return [["processor", which], ["its features", " ".join(has["features"])]]
+    return [["processor", which], ["processor features", " ".join(has["features"])]]
 
 
 def rounds(rows: Iterable[Row]) -> rich.table.Table:
-    """The passes of pre-copy, each with what the guest wrote while it travelled."""
+    """Render the pre-copy rounds, each with the pages that the guest dirtied during it."""
     cells = [
         [
             text(row["round"]),
@@ -185,35 +188,35 @@ def _mb_per_s(pages: int, seconds: float) -> str:
 
 
 def blackout(record: Row) -> str:
-    """How long the guest did not run, and why."""
+    """Format the guest's downtime and its breakdown."""
     parts = record.get("blackout") or {}
     if not parts:
-        return "Blackout: none, the guest was not stopped."
+        return "Blackout: none, the guest was not paused."
     total = record["blackout_s"]
     split = " + ".join(f"{name} {format_ms(seconds)}" for name, seconds in parts.items())
     if total is None:
-        return f"Blackout: not known as a whole; of it {split}"
+        return f"Blackout: total unknown; measured parts: {split}"
     return f"Blackout: {format_ms(total)} = {split}"
 
 
 def cut(row: Row) -> str:
-    """How a round went on whose connection had broken."""
+    """Describe how a round resumed after its connection was lost."""
     times = "once" if row["resumed"] == 1 else f"{row['resumed']} times"
     return (
-        f"Round {row['round']}: the connection broke {times}, and it went on over "
-        f"{text(row['resumed_over'])} after {format_ms(row['stood_s'])}; the guest ran on."
+        f"Round {row['round']}: the connection was lost {times}; copying resumed over "
+        f"{text(row['resumed_over'])} after {format_ms(row['stood_s'])}. The guest kept running."
     )
 
 
 VERDICTS = {
-    True: "Verified: the memory was byte-identical on both sides at the switch.",
-    False: "NOT verified: the memory differed at the switch.",
-    None: "Not verified: ask for it with --verify full.",
+    True: "Verified: memory was byte-identical on both nodes at switchover.",
+    False: "Verification FAILED: memory differed at switchover.",
+    None: "Not verified: use --verify full to compare memory at switchover.",
 }
 
 
 def verdict(record: Row) -> str:
-    """How the attempt ended, in a sentence."""
+    """Summarise the attempt's outcome in one sentence."""
     head = (
         f"Migration {text(record.get('attempt'))} of {record['vm']} from {text(record['source'])} "
         f"to {text(record['target'])}: {text(record.get('outcome'))}"
@@ -224,7 +227,7 @@ def verdict(record: Row) -> str:
 
 
 def record(row: Row) -> Renderables:
-    """The record of an attempt."""
+    """Render the record of a migration attempt."""
     parts: list[Any] = [verdict(row)]
     if row.get("rounds"):
         parts.append(rounds(row["rounds"]))
@@ -232,7 +235,7 @@ def record(row: Row) -> Renderables:
         goodput, wire = format_rate(row["goodput_bytes_per_s"]), format_size(row["wire_bytes"])
         parts += [
             blackout(row),
-            f"Throughput: {goodput} of guest memory, {wire} on network {text(row['network'])}",
+            f"Throughput: {goodput} of guest memory, {wire} sent on network {text(row['network'])}",
             VERDICTS[row.get("verified")],
         ]
     elif row.get("outcome") != "refused":
@@ -240,20 +243,22 @@ def record(row: Row) -> Renderables:
     parts += [cut(one) for one in row.get("rounds") or () if one.get("resumed")]
     parts += foretold(row)
     if row.get("queued_s"):
-        parts.append(f"Waited {format_ms(row['queued_s'])} for its turn.")
+        parts.append(f"Queued for {format_ms(row['queued_s'])}.")
     if row.get("waited_s"):
-        parts.append(f"Waited {format_ms(row['waited_s'])} for a coordinator; the guest ran on.")
+        parts.append(
+            f"Waited {format_ms(row['waited_s'])} for a coordinator while the guest kept running."
+        )
     return parts
 
 
 def foretold(row: Row) -> list[str]:
-    """What was expected of an attempt, and what explains the difference."""
+    """Return the prediction for the attempt and the explanation of any difference."""
     told = row.get("predicted")
     if not told:
         return []
-    sent = f"{format_size(told['wire_bytes'])} in {format_count(told['rounds'])} rounds"
+    sent = f"{format_size(told['wire_bytes'])} in {plural(round(told['rounds']), 'round')}"
     line = (
-        f"Foretold: {format_duration(told['total_s'])}, {sent}, blackout "
+        f"Predicted: {format_duration(told['total_s'])}, {sent}, blackout "
         f"{format_ms(told['blackout_s'])}."
     )
     explained = row.get("explained")
@@ -261,7 +266,7 @@ def foretold(row: Row) -> list[str]:
 
 
 def event(row: Row) -> str:
-    """One line of the event log."""
+    """Format one line of the event log."""
     who = " ".join(str(row[key]) for key in ("node", "group") if row.get(key))
     return (
         f"{row.get('clock', row['at'])}  {row['id']:>5} {row['level']:<8} {who:<16} {row['text']}"

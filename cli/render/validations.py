@@ -1,4 +1,4 @@
-"""A validation as people see it: how far it is, and what it has found."""
+"""Progress and results of cluster validation."""
 
 from collections.abc import Iterable
 from types import TracebackType
@@ -11,13 +11,14 @@ from cli.render.tables import table
 from cli.session import Data, Renderables, Session
 from cli.times import clock
 from cli.waiting import follow
+from protocol.units import plural
 
 TOLD = ("Failed", "Warning", "Canceled")
-"""Results whose lines are worth a look at once; the report has the others."""
+"""Results whose details are printed. The others appear only in the HTML report."""
 
 
 class Doing:
-    """A bar on a terminal; on a pipe a line whenever something else is being done."""
+    """Shows a progress bar on a terminal, and otherwise a line whenever the activity changes."""
 
     def __init__(self, console: rich.console.Console, *, silent: bool) -> None:
         self._console, self._silent = console, silent
@@ -57,7 +58,7 @@ class Doing:
 
 
 async def validated(session: Session, body: Data) -> Data:
-    """Begin one and wait for its end; Ctrl-C cancels it."""
+    """Start a validation and wait for it to end. Ctrl-C cancels it."""
     begun = await session.api.post("/validations", body)
     where = f"/validations/{begun['validation']}"
     with Doing(session.aloud, silent=session.call.as_json) as doing:
@@ -71,7 +72,7 @@ async def validated(session: Session, body: Data) -> Data:
 
 
 def board(row: Data) -> Renderables:
-    """The summary, and all that wants a look."""
+    """Render the summary table, followed by failures, warnings and cancelled tests."""
     seconds = (row["ended_at"] or row["begun_at"]) - row["begun_at"]
     cells = [
         [one["category"], one["result"], *_counts(row["tests"], one["category"])]
@@ -84,7 +85,7 @@ def board(row: Data) -> Renderables:
         for line in test["lines"]
         if line["result"] in TOLD
     ]
-    head = f"{', '.join(row['nodes'])}, {row['tested']} tests in {seconds:.1f} s"
+    head = f"{', '.join(row['nodes'])}, {plural(row['tested'], 'test')} in {seconds:.1f} s"
     return [table(head, headings, cells), *said, f"{row['result']}: {row['sentence']}"]
 
 
@@ -96,7 +97,7 @@ def _counts(tests: Iterable[Data], category: str) -> list[str]:
 
 def catalogue(rows: list[Data]) -> Any:
     cells = [[row["category"], row["name"], row["description"]] for row in rows]
-    return table("Tests", ("category", "test", "what it looks at"), cells)
+    return table("Tests", ("category", "test", "what it checks"), cells)
 
 
 def history(rows: list[Data]) -> Any:
@@ -107,4 +108,4 @@ def history(rows: list[Data]) -> Any:
         ]
         for row in rows
     ]
-    return table("Validations", (">number", "begun", "nodes", "result", "report"), cells)
+    return table("Validations", (">number", "started", "nodes", "result", "report"), cells)

@@ -1,4 +1,4 @@
-"""Answers to the question why, as lines for people."""
+"""Output of `hvlab why`."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -10,13 +10,13 @@ from protocol.units import format_duration
 Row = Mapping[str, Any]
 
 SMALL = 0.01
-"""Causes of a smaller share are told of together."""
+"""Causes with a smaller share of the time are summed into one line."""
 
 INDENT = " " * 17
 
 
 def reasons(data: Row) -> Renderables:
-    """What it is, then each answer with its causes, the weightiest first."""
+    """Render the summary, then each answer with its causes, largest first."""
     parts = [data["sentence"]]
     parts += ["\n".join(answer(one)) for one in data["answers"]]
     return ["\n\n".join(parts)]
@@ -30,7 +30,7 @@ def answer(row: Row) -> Iterator[str]:
             yield from _cause(cause)
     if small:
         together = format_duration(sum(one["seconds"] for one in small))
-        yield f"{'':>5}  {together:>8}  went by with what took less than 1 % each."
+        yield f"{'':>5}  {together:>8}  Other causes, each below 1 %."
     for words in row["unrecorded"]:
         yield f"  {words}"
 

@@ -1,4 +1,4 @@
-"""A lab's HTTP API. Only what certainly had no effect is asked again."""
+"""The client for a lab's HTTP API. It retries only requests that certainly had no effect."""
 
 import asyncio
 from collections import deque
@@ -8,18 +8,21 @@ from typing import Any
 from hvlab.errors import Inconclusive, LabError, Refused, Unreachable
 
 PATIENCE_S = 3.0
-"""So long a coordinator may be restarting, or another one on its way to lead."""
+"""How long to retry while a coordinator restarts or a new leader is elected."""
 
 ANSWER_WITHIN_S = 75.0
-"""The coordinator itself says after a minute that it does not know."""
+"""Longer than the 60 s after which the coordinator itself reports an unknown outcome."""
 
 AGAIN_AFTER_S = 0.1
 NOT_HERE = (421, 503)
-"""Nothing was done there: another coordinator leads, or nobody does yet."""
+"""Statuses that mean nothing was done: another coordinator is the leader, or there is none yet."""
 
 
 class Api:
-    """The API of a lab, at each of its coordinators; belongs to no event loop."""
+    """A client that tries each of a lab's coordinators in turn.
+
+    It is not bound to an event loop.
+    """
 
     def __init__(self, urls: Iterable[str], patience_s: float = PATIENCE_S) -> None:
         self._urls = deque(urls)
@@ -45,11 +48,11 @@ class Api:
             await asyncio.sleep(AGAIN_AFTER_S)
 
     async def _once(self, method: str, url: str, content: Mapping[str, Any]) -> tuple[int, Any]:
-        """Status and answer; status 0 if nobody heard the question."""
-        import aiohttp  # pytest imports this module whenever it starts, and aiohttp takes 0.1 s
+        """Send one request and return (status, body). Status 0 means no response and no effect."""
+        import aiohttp  # takes 0.1 s, and pytest imports this module on every start
 
-        # A connection for each question: where one is used again, nobody can tell whether a
-        # question that met its end had arrived.
+        # Use a new connection for each request. If a reused connection closes, there is no way to
+        # know whether the request arrived.
         connector = aiohttp.TCPConnector(force_close=True)
         timeout = aiohttp.ClientTimeout(total=ANSWER_WITHIN_S)
         try:
@@ -59,12 +62,14 @@ class Api:
             ):
                 return reply.status, await reply.json(content_type=None)
         except aiohttp.ClientConnectorError as exc:
-            return 0, f"no API answers at {url}: {exc.os_error.strerror}"
+            return 0, f"cannot reach the API at {url}: {exc.os_error.strerror}"
         except (aiohttp.ClientError, TimeoutError, ValueError) as exc:
-            lost = f"the answer of {url} was lost ({str(exc) or 'nothing came in time'})"
-            if method == "GET":  # it has changed nothing
+            lost = f"the response from {url} was lost ({str(exc) or 'timed out'})"
+            if method == "GET":  # a GET changes nothing
                 return 0, lost
-            raise Inconclusive(f"{lost}: it may have been done, so look first") from exc
+            raise Inconclusive(
+                f"{lost}: the operation may have happened, so check before retrying"
+            ) from exc
 
 
 def _error(status: int, data: Any) -> LabError:
@@ -74,4 +79,4 @@ def _error(status: int, data: Any) -> LabError:
     match data:
         case {"error": {"code": str(code), "message": str(sentence)}}:
             return kind(sentence, code)
-    return kind(f"the API answered {status}: {data}")
+    return kind(f"the API returned {status}: {data}")

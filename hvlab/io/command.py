@@ -1,4 +1,4 @@
-"""The command `hvlab`, as a process of this interpreter: what starts labs, and hurts them."""
+"""Runs `hvlab` commands in a child process of this interpreter, to start labs and inject faults."""
 
 import contextlib
 import json
@@ -12,8 +12,7 @@ from typing import Any
 from hvlab._root import child_environment
 from hvlab.errors import Inconclusive, LabError, Refused, Unreachable
 
-# What a lab's programs are forked from takes longest to get ready, so it begins before the command
-# itself is imported.
+# The fork server takes longest to start, so it is launched before the CLI is imported.
 CALL = """
 from lab.process.fork_server import nursery
 with nursery():
@@ -23,12 +22,14 @@ with nursery():
 BATCH = (sys.executable, "-c", CALL, "batch", "--json")
 
 ERRORS: dict[int, type[LabError]] = {3: Unreachable, 4: Inconclusive}
-"""By exit code; after any other nothing was done."""
+"""Errors by exit code. Any other failure is a refusal, with no effect."""
 
 
 class Command:
-    """`hvlab batch`: a process that carries out one command after the other. The labs that it has
-    started end with it, and it ends with this program, however that dies.
+    """An `hvlab batch` process, which runs commands one at a time.
+
+    The labs that it started stop when it exits, and it exits when this process does, even on a
+    crash.
     """
 
     def __init__(self, argv: Sequence[str] = BATCH) -> None:
@@ -37,13 +38,13 @@ class Command:
         self._turn = threading.Lock()
 
     def ask(self, *words: str) -> Any:
-        """What `hvlab WORDS --json` prints; a list if those are several lines."""
+        """Run `hvlab WORDS --json` and return the parsed output; a list if it has several lines."""
         with self._turn:
             if self._process is None:
                 self._process = _begin(self._argv)
             try:
                 code, answer = _answer(self._process, words)
-            except BaseException:  # Ctrl-C among them: the next one would be given this answer
+            except BaseException:  # including Ctrl-C, or the next command would read this reply
                 self._end()
                 raise
         match answer:
@@ -52,7 +53,7 @@ class Command:
         return answer
 
     def end(self) -> None:
-        """End it with its labs, once it has carried out what it was asked."""
+        """Stop the process and its labs, after the current command finishes."""
         with self._turn:
             self._end()
 
@@ -74,15 +75,15 @@ def _begin(argv: Sequence[str]) -> "subprocess.Popen[str]":
         stderr=subprocess.STDOUT,
         text=True,
         env=child_environment(),
-        start_new_session=True,  # Ctrl-C is for this program, which ends the labs in order
+        start_new_session=True,  # Ctrl-C goes only to this process, which stops the labs cleanly
     )
 
 
 def _answer(process: "subprocess.Popen[str]", words: Sequence[str]) -> tuple[int, Any]:
-    """Exit code and data of a command."""
+    """Send a command and return its exit code and output."""
     assert process.stdin is not None
     assert process.stdout is not None
-    said = "it said nothing"
+    said = "no output"
     with contextlib.suppress(BrokenPipeError):
         process.stdin.write(f"{shlex.join(words)}\n")
         process.stdin.flush()
@@ -93,4 +94,4 @@ def _answer(process: "subprocess.Popen[str]", words: Sequence[str]) -> tuple[int
                     return code, answer
         except ValueError:
             said = line.strip() or said  # a warning, or the last line of a traceback
-    raise Inconclusive(f"hvlab has ended without an answer: {said}")
+    raise Inconclusive(f"hvlab exited without a reply: {said}")

@@ -1,4 +1,4 @@
-"""Clients of a VM whose guest is a service: they keep asking, and check every answer."""
+"""The TCP client of a `service` guest, and the loop that drives clients and checks every reply."""
 
 import contextlib
 import heapq
@@ -17,19 +17,22 @@ from agent.guests.requests import Heard
 from lab.clients.words import ANSWER_BYTES_MAX, LINES, Words
 
 ASK_EVERY_S = 0.01
-"""How long a client thinks after an answer, so that some ask at any moment of a blackout."""
+"""A client's think time after a reply.
+
+It is short, so that requests are in flight throughout a blackout.
+"""
 
 ASKED_PER_S_MAX = 5000
-"""Many clients think longer: they are to measure the guest, not to drown it."""
+"""With many clients the think time grows, so that they measure the guest without overloading it."""
 
 SILENCE_MAX_S = 10.0
 CONNECT_MAX_S = 5.0
 _REPEATED = slice(100, 104)
-"""The bytes of TCP_INFO that count what was sent again."""
+"""The bytes of TCP_INFO that hold `tcpi_total_retrans`."""
 
 
 class Asker(Protocol):
-    """One that asks a guest. `patience_s`: so long it waits for an answer."""
+    """A client that `run_load` can drive. `timeout_s` is how long it waits for a reply."""
 
     sock: socket.socket
     timeout_s: float
@@ -46,15 +49,15 @@ class Asker(Protocol):
     def ask(self, now: float) -> None: ...
 
     def hear(self, now: float) -> bool:
-        """Whether it has the answer that it waited for."""
+        """Read from the socket. Return whether the awaited reply has arrived."""
 
     def wait(self, now: float) -> None:
-        """Count a silence that still lasts."""
+        """Account for a request that has timed out."""
 
 
 @dataclass(slots=True, eq=False)
 class Client:
-    """One connection: what the guest must have heard of it, and how long it was silent."""
+    """One TCP connection: the totals that the guest must report for it, and its longest wait."""
 
     sock: socket.socket
     words: Words = LINES
@@ -69,27 +72,30 @@ class Client:
 
     @property
     def repeated(self) -> int:
-        """How many segments its kernel has sent again, since nobody said that they had come."""
+        """The number of TCP segments retransmitted on this connection."""
         info = self.sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _REPEATED.stop)
         return int.from_bytes(info[_REPEATED], sys.byteorder)
 
     def ask(self, now: float) -> None:
         request = self.words.question % (self.known.requests + 1)
         self.known, self.asked_at = self.known.and_then(request), now
-        with contextlib.suppress(OSError):  # it will hear why
+        with contextlib.suppress(OSError):  # `receive` will report the error
             self.sock.send(request)
 
     def hear(self, now: float) -> bool:
-        """Another answer than the right one is trouble."""
+        """Read from the socket and return whether the reply is complete and correct.
+
+        Sets `error` on failure.
+        """
         try:
             said = self.sock.recv(ANSWER_BYTES_MAX)
         except BlockingIOError:
             return False
         except OSError as error:
-            self.trouble = f"it was cut off: {error.strerror}"
+            self.trouble = f"connection lost: {error.strerror}"
             return False
         if not said:
-            self.trouble = "the guest hung up"
+            self.trouble = "the guest closed the connection"
             return False
         self.said += said
         try:
@@ -99,7 +105,7 @@ class Client:
         if heard is None:
             return False
         if heard != self.known:
-            self.trouble = f"it heard {self.said[-80:]!r} where {self.known} was right"
+            self.trouble = f"received {self.said[-80:]!r}, expected {self.known}"
             return False
         self.gap_s, self.said = max(self.gap_s, now - self.asked_at), b""
         self.answers += 1
@@ -107,13 +113,15 @@ class Client:
 
     def wait(self, now: float) -> None:
         self.gap_s = max(self.gap_s, now - self.asked_at)
-        self.trouble = f"it had no answer for {self.timeout_s:g} s"
+        self.trouble = f"no reply for {self.timeout_s:g} s"
 
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """What all clients saw. `gaps_s`: the longest wait of each for an answer, ascending. `lost`:
-    how many answers never came where that is no trouble.
+    """The results of all clients.
+
+    `gaps_s` has each client's longest wait for a reply, in ascending order. `lost` counts missing
+    replies that are not errors (UDP).
     """
 
     answers: int
@@ -122,16 +130,19 @@ class Seen:
     lost: int = 0
 
     def gap_s(self, share: float) -> float:
-        """So long at most was the longest wait of that share of the clients."""
+        """Return the given quantile of the clients' longest waits."""
         return self.gaps_s[min(len(self.gaps_s) - 1, int(share * len(self.gaps_s)))]
 
 
 def connected(
     address: str, count: int, port: int = LINES.port, words: Words = LINES
 ) -> tuple[Client, ...]:
-    """So many clients; OSError if the guest does not let them in. From a host that reaches it."""
+    """Open `count` connections, or raise OSError.
+
+    Call it in a namespace that can reach the guest.
+    """
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))  # each takes a descriptor
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))  # each client needs a file descriptor
     clients: list[Client] = []
     try:
         for _ in range(count):
@@ -153,7 +164,7 @@ def close(clients: Sequence[Asker]) -> None:
 def keep_asking(
     clients: Sequence[Asker], seconds: float, enough: threading.Event | None = None
 ) -> Seen:
-    """Until the time is over, or it is `enough`, and everybody has an answer or none to expect."""
+    """Send requests for `seconds` or until `stop` is set, then wait for the outstanding replies."""
     begun = time.monotonic()
     enough = enough or threading.Event()
     think_s = max(ASK_EVERY_S, len(clients) / ASKED_PER_S_MAX)
@@ -163,7 +174,7 @@ def keep_asking(
         for nth, one in enumerate(clients)
     ]
     waiting: dict[Asker, None] = {}
-    """Who has waited longest comes first."""
+    """An ordered set, with the longest-waiting client first."""
 
     with selectors.DefaultSelector() as selector:
         for client in clients:

@@ -1,4 +1,7 @@
-"""Clients that ask a service by datagrams: those may be lost, so they ask again."""
+"""The UDP client of a `service` guest.
+
+Datagrams may be lost, so it sends another after a timeout.
+"""
 
 import contextlib
 import re
@@ -11,7 +14,7 @@ _ANSWER = re.compile(rb"[0-9]+ datagram ([0-9]+) of this client")
 
 @dataclass(slots=True, eq=False)
 class DatagramClient:
-    """How many datagrams it sent, how many came back, and how long none did."""
+    """Counts datagrams sent and answered, and tracks the longest time without a reply."""
 
     sock: socket.socket
     timeout_s: float = ASK_AGAIN_S
@@ -30,18 +33,21 @@ class DatagramClient:
         self.asked, self.asked_at = self.asked + 1, now
         if self.silent_since is None:
             self.silent_since = now
-        with contextlib.suppress(OSError):  # it is lost
+        with contextlib.suppress(OSError):  # counts as lost
             self.sock.send(b"datagram %d of this client" % self.asked)
 
     def hear(self, now: float) -> bool:
-        """Late answers are answers as well, but not to what was asked last."""
+        """Read one reply.
+
+        A late reply counts, but only a reply to the latest request returns True.
+        """
         try:
             said = self.sock.recv(4096)
-        except OSError:  # nobody is there now, which is a silence like any other
+        except OSError:  # nothing is listening, which counts as a missing reply
             return False
         words = _ANSWER.fullmatch(said)
         if words is None or int(words[1]) > self.asked:
-            self.trouble = f"it heard {said[:80]!r}, which answers nothing that it sent"
+            self.trouble = f"received {said[:80]!r}, which matches no request"
             return False
         self._count(now)
         self.silent_since, self.answers = None, self.answers + 1
@@ -56,7 +62,7 @@ class DatagramClient:
 
 
 def sending(address: str, count: int, port: int) -> tuple[DatagramClient, ...]:
-    """So many clients. From a host that reaches the guest."""
+    """Open `count` clients. Call it in a namespace that can reach the guest."""
     clients = []
     for _ in range(count):
         sock = socket.socket(type=socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)

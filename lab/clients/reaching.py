@@ -1,4 +1,4 @@
-"""How clients reach a VM that answers them: its address, and from where they ask."""
+"""Finds a service VM's address and the network namespace from which clients can reach it."""
 
 from dataclasses import dataclass
 from ipaddress import ip_address, ip_network
@@ -14,9 +14,7 @@ Data = dict[str, Any]
 
 @dataclass(frozen=True, slots=True)
 class Reach:
-    """The VM's address; the namespace from which clients ask, empty for this one; and whether they
-    are proxied.
-    """
+    """How to reach a VM. `host` is the clients' network namespace; empty means the current one."""
 
     address: str
     host: str
@@ -24,19 +22,22 @@ class Reach:
 
 
 async def reach(record: LabRecord, url: str, vm: str) -> Reach:
-    """LabError if the VM answers no clients."""
+    """Return how to reach `vm`. Raises LabError if it serves no clients."""
     api = Api(url, patience_s=10.0)
     row = await api.get(path("vms", vm))
     address = str(row["address"])
     if not address:
-        raise LabError(f"VM {vm!r} answers no clients: create one with --workload service")
+        raise LabError(f"VM {vm!r} does not serve clients: create a VM with --workload service")
     if row["proxied"]:
         return Reach(address, "", True)
     return Reach(address, _host(record, await api.get("/networks"), address), False)
 
 
 def _host(record: LabRecord, networks: list[Data], address: str) -> str:
-    """The namespace of a coordinator on the VM's network: a node does not reach its own VMs."""
+    """Return the namespace of a coordinator on the VM's network.
+
+    A node cannot reach its own VMs.
+    """
     on = {
         network["name"]
         for network in networks
@@ -45,4 +46,4 @@ def _host(record: LabRecord, networks: list[Data], address: str) -> str:
     for one in record.coordinators:
         if on & set(one.addresses):
             return one.namespace
-    raise LabError(f"no coordinator is on the network of {address}, and clients ask from there")
+    raise LabError(f"clients connect from a coordinator, but none is on the network of {address}")

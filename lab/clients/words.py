@@ -1,4 +1,4 @@
-"""What clients of a service say over each protocol, and what it must have heard when it answers."""
+"""The request and reply formats of a `service` guest: line-based and HTTP."""
 
 import re
 from dataclasses import dataclass
@@ -11,9 +11,11 @@ ANSWER_BYTES_MAX = 4096
 
 @dataclass(frozen=True, slots=True)
 class Words:
-    """`question` has room for a number. `answer` has three groups: how many requests, how many
-    bytes and which CRC-32 of these the guest says that it has heard of this client. `end`: the last
-    bytes of an answer, and of no part of one.
+    """One request and reply format.
+
+    `request` has a placeholder for a number. `reply` has three groups: the number of requests, the
+    number of bytes and their CRC-32, as the guest received them from this client. `end` terminates
+    a reply and occurs nowhere else in it.
     """
 
     port: int
@@ -22,7 +24,7 @@ class Words:
     end: bytes
 
     def heard(self, said: bytes) -> Heard | None:
-        """None: more has to come. ValueError: that is no answer, and becomes none."""
+        """Parse a reply. Return None if it is incomplete; raise ValueError if it is malformed."""
         if not said.endswith(self.end) and len(said) < ANSWER_BYTES_MAX:
             return None
         if (numbers := self.answer.fullmatch(said)) is None:

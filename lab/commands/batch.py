@@ -1,4 +1,4 @@
-"""`hvlab batch`: many commands for the start of one, and labs that end with them."""
+"""`hvlab batch`: run many commands in one process, which owns the labs that they start."""
 
 import contextlib
 import io
@@ -22,19 +22,23 @@ KNOWN = (ShellError, LabError)
 
 
 def batch(as_json: Json = False) -> None:
-    """Carry out commands from the input, one a line. The labs that they start end with it.
+    """Run hvlab commands from standard input, one per line.
 
-    With --json each line is answered by one: {"exit": the code, "answer": what --json prints}.
-    Exit code: the first that was not 0.
+    Labs that they start are stopped when the batch ends. With --json, each line gets one line in
+    reply: {"exit": CODE, "answer": OUTPUT}.
+
+    The exit code is the first that was not 0.
     """
-    from lab.__main__ import program  # which has this command, too
+    from lab.__main__ import program  # deferred to avoid an import cycle
 
     codes = [DONE]
     with contextlib.ExitStack() as process:
         runner = KeepingDesk(process)
         for words in _lines():
             if words[0] == "up":
-                process.enter_context(nursery())  # for all that come; it gets ready meanwhile
+                process.enter_context(
+                    nursery()
+                )  # shared by all later labs; it starts in the background
             if as_json:
                 code, answer = _answered(program, words, runner)
                 print_data({"exit": code, "answer": answer})
@@ -45,9 +49,9 @@ def batch(as_json: Json = False) -> None:
 
 
 def _lines() -> Iterator[list[str]]:
-    """The words of each line."""
+    """Yield the arguments of each non-empty input line."""
     while True:
-        for number in (signal.SIGTERM, signal.SIGHUP):  # each command has set them otherwise
+        for number in (signal.SIGTERM, signal.SIGHUP):  # the previous command may have changed them
             signal.signal(number, signal.default_int_handler)
         line = sys.stdin.readline()
         if not line:
@@ -55,13 +59,16 @@ def _lines() -> Iterator[list[str]]:
         try:
             words = shlex.split(line, comments=True)
         except ValueError as exc:
-            raise BadWords(f"cannot read {line.strip()!r}: {exc}") from exc
+            raise BadWords(f"cannot parse {line.strip()!r}: {exc}") from exc
         if words:
             yield words
 
 
 def _answered(program: Program, words: Sequence[str], runner: KeepingDesk) -> tuple[int, Any]:
-    """Exit code and data of a command; a list if it prints several."""
+    """Run a command with --json.
+
+    Return its exit code and output, which is a list if it has several lines.
+    """
     out = io.StringIO()
     with contextlib.redirect_stdout(out):
         code = invoke(program, [*words, "--json"], runner, KNOWN)
@@ -70,4 +77,4 @@ def _answered(program: Program, words: Sequence[str], runner: KeepingDesk) -> tu
 
 
 def add_to(app: typer.Typer) -> None:
-    app.command(epilog=examples("hvlab batch < rehearsal.txt", "hvlab batch --json"))(batch)
+    app.command(epilog=examples("hvlab batch < commands.txt", "hvlab batch --json"))(batch)

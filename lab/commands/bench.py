@@ -1,4 +1,4 @@
-"""`hvlab bench`: what `make bench` measures, or parts of it."""
+"""`hvlab bench`: run all or some of the benchmarks of `make bench`."""
 
 from pathlib import Path
 from typing import Annotated
@@ -11,24 +11,40 @@ from cli.session import Json, examples
 def bench(
     names: Annotated[
         list[str] | None,
-        typer.Argument(metavar="[NAME...]", help="Parts or comparisons; left out: all parts."),
+        typer.Argument(
+            metavar="[NAME...]",
+            help="Benchmarks or comparisons to run (see --list). Default: all benchmarks.",
+        ),
     ] = None,
-    rounds: Annotated[int, typer.Option(min=1, help="Interleaved rounds of each way.")] = 10,
-    memory: Annotated[str, typer.Option(help="Memory of the VM, like 512MiB or 1GiB.")] = "1GiB",
-    listed: Annotated[bool, typer.Option("--list", help="Say what can be measured.")] = False,
+    rounds: Annotated[
+        int, typer.Option(min=1, help="Number of interleaved rounds for each variant.")
+    ] = 10,
+    memory: Annotated[str, typer.Option(help="VM memory size, such as 512MiB or 1GiB.")] = "1GiB",
+    listed: Annotated[
+        bool, typer.Option("--list", help="List the benchmarks and comparisons.")
+    ] = False,
     html_file: Annotated[
-        Path | None, typer.Option("--html", metavar="FILE", help="Write a report with pictures.")
+        Path | None,
+        typer.Option(
+            "--html", metavar="FILE", help="Write an HTML report with charts to this file."
+        ),
     ] = None,
     json_file: Annotated[
-        Path | None, typer.Option("--json-file", metavar="FILE", help="Write data to a file.")
+        Path | None,
+        typer.Option("--json-file", metavar="FILE", help="Write the results to this file as JSON."),
     ] = None,
     only: Annotated[
-        str, typer.Option(metavar="ROWS", help="Of the goals: these, like blackout,post-copy.")
+        str,
+        typer.Option(
+            metavar="ROWS",
+            help="With the goals benchmark, run only these rows, such as blackout,post-copy. "
+            "Default: all.",
+        ),
     ] = "",
     as_json: Json = False,
 ) -> None:
-    """Measure migrations, beside QEMU where it is installed, and what else `make bench` does."""
-    from lab.bench import running  # with all that measures, which other commands need not load
+    """Benchmark migration, failover and storage. Compares with QEMU if it is installed."""
+    from lab.bench import running  # deferred: slow to import
 
     if listed:
         running.show_list()

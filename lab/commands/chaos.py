@@ -1,4 +1,4 @@
-"""`hvlab chaos`: random faults beside people at work, until something breaks."""
+"""`hvlab chaos`: random faults under a client workload, until an invariant is violated."""
 
 import contextlib
 import os
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from lab.fabric.layout import Fabric
 
 SEEDS = 1_000_000
-"""What seeds are drawn from, if none is given."""
+"""Without --seed, the seed is drawn from this range."""
 
 MINUTES = 10.0
 STORAGE_ROUNDS = 200
@@ -29,18 +29,24 @@ STORAGE_ROUNDS = 200
 
 def chaos(
     seed: Annotated[
-        int | None, typer.Option(min=0, help="What is done, and to whom; left out: by chance.")
+        int | None,
+        typer.Option(
+            min=0, help="Seed that determines the faults and their targets. Default: random."
+        ),
     ] = None,
     minutes: Annotated[
         float | None,
         typer.Option(
-            min=0.05, help=f"For how long; simulated: the sum over all seeds. Default: {MINUTES:g}."
+            min=0.05,
+            help="Duration in minutes. In simulation, the total simulated time over all seeds. "
+            f"Default: {MINUTES:g}.",
         ),
     ] = None,
     fabric: Annotated[
         str | None,
         typer.Option(
-            help="simulated, loopback or netns. Default: simulated; with --storage, loopback."
+            help="Where to run: simulated, loopback or netns. Default: simulated; with "
+            "--storage, loopback."
         ),
     ] = None,
     storage: Annotated[
@@ -57,31 +63,45 @@ def chaos(
     ] = None,
     replay: Annotated[
         Path | None,
-        typer.Option(metavar="FILE", help="Do once more what this file says, and nothing else."),
+        typer.Option(
+            metavar="FILE", help="Replay this saved scenario instead of generating faults."
+        ),
     ] = None,
     save: Annotated[
         Path | None,
         typer.Option(
             metavar="FOLDER",
-            help="Where a scenario of what broke something goes. Default: the current folder.",
+            help="Folder in which to save a failing scenario. Default: the current folder.",
         ),
     ] = None,
     tries: Annotated[
         int | None,
-        typer.Option(min=0, help="How often it may be played to find a smaller one; 0: never."),
+        typer.Option(
+            min=0,
+            help="Maximum number of replays used to shrink a failing scenario; 0 disables "
+            "shrinking. Default: 500 in simulation, 10 on real labs.",
+        ),
     ] = None,
     at_once: Annotated[
         int | None,
-        typer.Option(min=1, help="So many labs side by side; simulated: left out, as processors."),
+        typer.Option(
+            "--parallel",
+            "--at-once",
+            min=1,
+            help="Number of labs to run in parallel. Default: 1, or one for each CPU in "
+            "simulation.",
+        ),
     ] = None,
     as_json: Json = False,
 ) -> None:
-    """Hurt clusters at random, within what they must survive, while people use them, and judge them
-    all the time. What breaks a promise is shrunk, and saved as a scenario for hvlab play.
+    """Inject random faults into clusters under load, and check the invariants throughout.
 
-    Exit code 0: all promises were kept; 1: one was broken; 4: a fault may have had no effect.
+    The faults stay within what a cluster must survive. A failing run is shrunk and saved as a
+    scenario for hvlab play.
+
+    Exit codes: 0 all invariants held, 1 one was violated, 4 a fault may not have taken effect.
     """
-    from lab.chaos import campaign  # with the simulation and all that starts labs
+    from lab.chaos import campaign  # deferred: slow to import
     from lab.chaos.summary import figures, told
     from lab.scenarios.played import EXIT_CODES, worst
     from lab.scenarios.playing import SIMULATED, fabric_of
@@ -93,7 +113,7 @@ def chaos(
             "--replay": replay,
             "--save": save,
             "--tries": tries,
-            "--at-once": at_once,
+            "--parallel/--at-once": at_once,
         }
         if given := [flag for flag, value in unsupported.items() if value is not None]:
             raise BadWords(
@@ -111,7 +131,7 @@ def chaos(
         raise BadWords("--rounds needs --storage: add it, or use --minutes")
     minutes, save = minutes or MINUTES, save or Path()
     if not save.is_dir():
-        raise BadWords(f"there is no folder {save}: give one that is there")
+        raise BadWords(f"folder {save} does not exist: pass an existing folder to --save")
     made_by = fabric_of(SIMULATED if fabric is None else fabric)
     schedule = None if replay is None else campaign.schedule_of(replay, is_real=made_by is not None)
     if seed is None and schedule is None:
@@ -163,7 +183,7 @@ def saved(
     folder: Path,
     note: Callable[[str], None],
 ) -> Path:
-    """The scenario of what broke something."""
+    """Shrink the failing run, save it as a scenario, and return the file's path."""
     from lab.chaos import campaign
 
     schedule, words = run(ending_in_order(campaign.shrunk(life, ground, tries)))
@@ -173,7 +193,7 @@ def saved(
 
 
 def simulated(seed: int, minutes: float, processes: int | None, as_json: bool) -> "list[Life]":
-    """With a bar, for there may be thousands of lives."""
+    """Run the simulated seeds with a progress bar, since there may be thousands."""
     from rich.console import Console
 
     from lab.chaos import campaign
@@ -187,7 +207,7 @@ def simulated(seed: int, minutes: float, processes: int | None, as_json: bool) -
 
 @contextlib.contextmanager
 def grounded(where: Home, made_by: "Fabric", note: Callable[[str], None]) -> "Iterator[Ground]":
-    """Where labs end with this process, even if it is killed."""
+    """Yield an environment whose labs are stopped when this process ends, even if it is killed."""
     from lab.chaos.guard import guarded
     from lab.chaos.labs import Ground
     from lab.process.reaper import keeping

@@ -1,4 +1,4 @@
-"""`hvlab client`: asks a VM whose guest is a service, and tells what its clients saw."""
+"""`hvlab client`: send requests to a VM that runs the `service` workload, and report the gaps."""
 
 import asyncio
 import os
@@ -16,6 +16,7 @@ from lab.clients.reaching import Reach, reach
 from lab.commands.labs import LabName, find_api, go_to_lab, noting, print_data
 from lab.errors import LabError
 from lab.home import LabRecord
+from protocol.units import plural
 
 if TYPE_CHECKING:
     from lab.clients.clients import Asker
@@ -33,27 +34,33 @@ class Protocol(StrEnum):
 
 
 def client(
-    vm: Annotated[str, typer.Argument(metavar="VM", help="One of the workload service.")],
+    vm: Annotated[
+        str, typer.Argument(metavar="VM", help="Name of a VM created with --workload service.")
+    ],
     argv: Annotated[
         list[str] | None,
         typer.Argument(
-            metavar="[-- PROGRAM WORD...]",
-            help="Run this from where clients are instead; {} is the VM's address.",
+            metavar="[-- PROGRAM ARG...]",
+            help="Run this program on the clients' network instead of the built-in clients. {} "
+            "stands for the VM's address.",
         ),
     ] = None,
     connections: Annotated[
-        int, typer.Option(min=1, max=CONNECTIONS_MAX, help="How many clients ask at once.")
+        int, typer.Option(min=1, max=CONNECTIONS_MAX, help="Number of concurrent clients.")
     ] = 1,
-    seconds: Annotated[float, typer.Option(min=0.1, help="For how long they keep asking.")] = 10.0,
+    seconds: Annotated[
+        float, typer.Option(min=0.1, help="How long to send requests, in seconds.")
+    ] = 10.0,
     protocol: Annotated[
-        Protocol, typer.Option(help="What they speak; datagrams may be lost.")
+        Protocol, typer.Option(help="Protocol to use. With udp, lost datagrams are not errors.")
     ] = Protocol.TCP,
     name: LabName = None,
     as_json: Json = False,
 ) -> None:
-    """Keep asking a VM, check every answer, and tell the longest silence beside blackouts.
+    """Send requests to a VM, check every reply, and report the longest gap in service.
 
-    Migrate the VM meanwhile: its connections go on.
+    Migrate the VM meanwhile to see that connections survive, and to compare the gap with the
+    migration's blackout.
     """
     record = go_to_lab(name)
     if argv:
@@ -69,14 +76,14 @@ def client(
 
 
 def become(host: str, argv: list[str]) -> NoReturn:
-    """This process goes on as that program, in the namespace `host`."""
+    """Replace this process with `argv`, in the network namespace `host`."""
     from lab.netns.entering import enter
 
     enter(host)
     try:
         os.execvp(argv[0], argv)
     except OSError as error:
-        raise LabError(f"{argv[0]!r} cannot be run here: {error.strerror}") from error
+        raise LabError(f"cannot run {argv[0]!r}: {error.strerror}") from error
 
 
 async def ask(
@@ -88,7 +95,7 @@ async def ask(
     protocol: Protocol = Protocol.TCP,
     note: Callable[[str], None] = lambda line: None,
 ) -> Data:
-    """What the clients saw, and what became of the VM's migrations meanwhile."""
+    """Run the clients. Return their results and the VM's migrations during that time."""
     from lab.clients.clients import close, keep_asking
     from lab.netns.entering import inside
 
@@ -101,10 +108,10 @@ async def ask(
         )
     except OSError as error:
         raise LabError(
-            f"VM {vm!r} lets nobody in at {way.address} ({error.strerror or error}): "
-            f"is it Online? See hvlab vm show {vm}"
+            f"cannot connect to VM {vm!r} at {way.address} ({error.strerror or error}): check "
+            f"that it is Online with hvlab vm show {vm}"
         ) from error
-    note(f"Clients talk to {vm} for {seconds:g} s: migrate it now.")
+    note(f"Sending requests to {vm} for {seconds:g} s. Migrate it now.")
     try:
         seen = await asyncio.to_thread(keep_asking, clients, seconds)
     finally:
@@ -142,22 +149,23 @@ def _clients(protocol: Protocol, way: Reach, count: int) -> "Sequence[Asker]":
 def told(seen: Data) -> list[str]:
     gap, troubles = seen["gap"], seen["troubles"]
     lines = [
-        f"{seen['connections']} clients had {seen['answers']} answers of {seen['vm']} at "
-        f"{seen['address']}; {len(troubles) or 'none'} of them had trouble.",
-        f"Longest wait for an answer: {gap['p50_s'] * 1000:.0f} ms (median of the clients), "
-        f"{gap['p99_s'] * 1000:.0f} ms (99 %), {gap['max_s'] * 1000:.0f} ms (the longest).",
+        f"{plural(seen['connections'], 'client')} got "
+        f"{plural(seen['answers'], 'reply', 'replies')} from {seen['vm']} at {seen['address']}; "
+        f"{len(troubles) or 'none'} had errors.",
+        f"Longest wait for a reply, by client: median {gap['p50_s'] * 1000:.0f} ms, 99th "
+        f"percentile {gap['p99_s'] * 1000:.0f} ms, maximum {gap['max_s'] * 1000:.0f} ms.",
     ]
     if seen["protocol"] == Protocol.UDP:
-        lines.append(f"{seen['lost']} datagrams had no answer in time, which is theirs to bear.")
+        lines.append(f"{plural(seen['lost'], 'datagram')} got no reply in time, which UDP allows.")
     if seen["proxied"]:
         lines.append(
-            "Proxied: they talk to the lab's relay, which carries it to the VM. On the fabric "
-            "netns their connections move themselves."
+            "Proxied: the lab's relay forwarded these connections to the VM. On the netns "
+            "fabric, the connections themselves migrate."
         )
     for row in seen["migrations"]:
         stood = "" if row["blackout_s"] is None else f", blackout {row['blackout_s'] * 1000:.0f} ms"
-        lines.append(f"Migration {row['attempt']}: {row['outcome'] or 'under way'}{stood}.")
-    return lines + [f"Trouble: {trouble}." for trouble in troubles[:TROUBLES_SHOWN]]
+        lines.append(f"Migration {row['attempt']}: {row['outcome'] or 'in progress'}{stood}.")
+    return lines + [f"Error: {trouble}." for trouble in troubles[:TROUBLES_SHOWN]]
 
 
 def add_to(app: typer.Typer) -> None:

@@ -1,4 +1,4 @@
-"""`hvlab demo`: the whole story in two minutes."""
+"""`hvlab demo`: a short, self-checking tour."""
 
 from typing import Annotated
 
@@ -8,10 +8,14 @@ from cli.session import Json, examples
 
 
 def demo(
-    keep: Annotated[bool, typer.Option("--keep", help="Leave the lab running at the end.")] = False,
+    keep: Annotated[bool, typer.Option("--keep", help="Leave the lab running afterwards.")] = False,
     as_json: Json = False,
 ) -> None:
-    """Watch a running VM move, be refused, survive its target, and start again elsewhere."""
+    """Run a short tour of live migration and failover on a temporary four-node lab.
+
+    Migrates VMs, kills the target of a migration, then kills a node so that its VMs fail over. Each
+    step checks its own result.
+    """
     from lab.demo.play import play
 
     raise typer.Exit(play(keep=keep, as_json=as_json))

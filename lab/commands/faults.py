@@ -1,4 +1,4 @@
-"""`hvlab fault`: programs of a lab are killed, frozen, started again; its wires are cut, healed."""
+"""`hvlab fault`: kill, pause and restart a lab's processes; cut, slow and heal its links."""
 
 from typing import Annotated, Any
 
@@ -9,44 +9,69 @@ from cli.session import Json, examples
 from lab.commands.labs import LabName, go_to_lab, print_data
 from lab.home import LabRecord
 from lab.process.procfs import Process
+from protocol.units import plural
 
-Target = Annotated[str, typer.Argument(metavar="NODE|coordinator|san", help="Whom it shall hit.")]
-Node = Annotated[str, typer.Argument(metavar="NODE", help="The node.")]
-San = Annotated[str, typer.Argument(metavar="san", help="The san: what is cut are paths to it.")]
+Target = Annotated[
+    str,
+    typer.Argument(
+        metavar="NODE|coordinator|san", help="Process to act on: a node, a coordinator or the SAN."
+    ),
+]
+Node = Annotated[str, typer.Argument(metavar="NODE", help="Name of the node.")]
+San = Annotated[str, typer.Argument(metavar="san", help="The SAN, whose paths are affected.")]
 Wired = Annotated[
-    str, typer.Argument(metavar="NODE|coordinator|san", help="Whose wires, or the san's paths.")
+    str,
+    typer.Argument(
+        metavar="NODE|coordinator|san",
+        help="Host whose links are affected; san means the paths to the SAN.",
+    ),
 ]
 Peer = Annotated[
-    str | None, typer.Option("--peer", help="Only to and from this one; left out: everybody.")
+    str | None,
+    typer.Option("--peer", help="Only traffic to and from this host. Default: all hosts."),
 ]
 WayOfWire = Annotated[
     str,
-    typer.Option("--direction", "--way", metavar="both|out|in", help="Seen from whose wire it is."),
+    typer.Option(
+        "--direction",
+        "--way",
+        metavar="both|out|in",
+        help="Direction of the traffic, as seen from the target.",
+    ),
 ]
 Kind = Annotated[
-    str | None, typer.Option("--class", help="Only this class of traffic, such as heartbeat.")
+    str | None,
+    typer.Option(
+        "--class", help="Only this traffic class, such as heartbeat. Default: all traffic."
+    ),
 ]
 Port = Annotated[
-    int | None, typer.Option("--port", min=1, max=65535, help="Only this port, at either end.")
+    int | None, typer.Option("--port", min=1, max=65535, help="Only traffic from or to this port.")
 ]
 OfNode = Annotated[
-    str | None, typer.Option("--node", help="Only this node's paths; left out: everybody's.")
+    str | None, typer.Option("--node", help="With san: only this node's paths. Default: all nodes.")
 ]
 OnNetwork = Annotated[
-    str | None, typer.Option("--network", help="Only on this network; left out: on all of them.")
+    str | None, typer.Option("--network", help="Only this network. Default: all networks.")
 ]
 AgentOnly = Annotated[
-    bool, typer.Option("--agent-only", help="The agent alone, not its warm parent and workers.")
+    bool,
+    typer.Option(
+        "--agent-only", help="Only the node's agent, not its fork server and guest processes."
+    ),
 ]
 
-fault = typer.Typer(no_args_is_help=True, help="Hurt a lab: kill, pause, restart; cut wires.")
+fault = typer.Typer(
+    no_args_is_help=True,
+    help="Inject faults: kill, pause or restart a process; cut or slow a network.",
+)
 
 
 DONE_WORDS = {
     "kill": "was killed",
-    "pause": "is frozen",
-    "resume": "runs on",
-    "restart": "was started again",
+    "pause": "is paused",
+    "resume": "was resumed",
+    "restart": "was restarted",
 }
 
 WIRE_WORDS = {"cut": "Cut", "lose": "Lossy", "slow": "Slow", "heal": "Healed"}
@@ -54,7 +79,7 @@ WIRE_WORDS = {"cut": "Cut", "lose": "Lossy", "slow": "Slow", "heal": "Healed"}
 
 def do(word: str, target: str, name: str | None, as_json: bool, agent_only: bool = False) -> None:
     record = go_to_lab(name)
-    from lab.containers.deeds import deeds_on  # loads all that starts labs, which others need not
+    from lab.containers.deeds import deeds_on  # deferred: slow to import
     from lab.faults.process_ops import named
 
     async def hit() -> tuple[str, tuple[Process, ...]]:
@@ -74,7 +99,10 @@ def do(word: str, target: str, name: str | None, as_json: bool, agent_only: bool
 def kill_command(
     target: Target, agent_only: AgentOnly = False, name: LabName = None, as_json: Json = False
 ) -> None:
-    """SIGKILL a node (agent, warm parent, workers) or the coordinator; waits until it is gone."""
+    """Kill a node, a coordinator or the SAN with SIGKILL, and wait until it has exited.
+
+    A node consists of its agent, fork server and guest processes.
+    """
     do("kill", target, name, as_json, agent_only)
 
 
@@ -82,26 +110,26 @@ def kill_command(
 def pause_command(
     target: Target, agent_only: AgentOnly = False, name: LabName = None, as_json: Json = False
 ) -> None:
-    """SIGSTOP a node or the coordinator: it is there, and says nothing."""
+    """Freeze a node, a coordinator or the SAN with SIGSTOP. Undo with unpause."""
     do("pause", target, name, as_json, agent_only)
 
 
 @fault.command("pause-agent", epilog=examples("hvlab fault pause-agent node2"))
 def pause_agent_command(target: Node, name: LabName = None, as_json: Json = False) -> None:
-    """SIGSTOP a node's agent, but not its guests. Same as pause --agent-only."""
+    """Freeze a node's agent with SIGSTOP, but not its guests. Same as pause --agent-only."""
     do("pause", target, name, as_json, agent_only=True)
 
 
 @fault.command("unpause", epilog=examples("hvlab fault unpause node2"))
 @fault.command("resume", epilog=examples("hvlab fault unpause node2"), hidden=True)
 def resume_command(target: Target, name: LabName = None, as_json: Json = False) -> None:
-    """SIGCONT what was paused. Alias: resume."""
+    """Resume a paused process with SIGCONT. Alias: resume."""
     do("resume", target, name, as_json)
 
 
 @fault.command("restart", epilog=examples("hvlab fault restart node2"))
 def restart_command(target: Target, name: LabName = None, as_json: Json = False) -> None:
-    """Start a killed program again, with its old state."""
+    """Restart a killed process with its previous state."""
     do("restart", target, name, as_json)
 
 
@@ -124,8 +152,9 @@ def cut_command(
     name: LabName = None,
     as_json: Json = False,
 ) -> None:
-    """What a node sends and is sent goes nowhere until `heal`, and nobody is told; paths to the san
-    are reset. Wires are cut on the fabric netns, and on loopback after `hvlab up --relay`.
+    """Silently drop a host's traffic, or reset paths to the SAN. Undo with heal.
+
+    Cutting a host's links needs the netns fabric, or loopback with hvlab up --relay.
     """
     if target == "san":
         only_wires("cut", peer, kind, port)
@@ -137,19 +166,19 @@ def cut_command(
 
 @fault.command("isolate", epilog=examples("hvlab fault isolate node1"))
 def isolate_command(target: Node, name: LabName = None, as_json: Json = False) -> None:
-    """Drop all packets to and from a node until `heal`. Same as cut NODE."""
+    """Drop all packets to and from a node until healed. Same as cut NODE."""
     cut_command(target, way="both", name=name, as_json=as_json)
 
 
 @fault.command("drop-outbound", epilog=examples("hvlab fault drop-outbound node1"))
 def drop_outbound_command(target: Node, name: LabName = None, as_json: Json = False) -> None:
-    """Drop all packets that a node sends until `heal`. Same as cut --direction out."""
+    """Drop all packets that a node sends until healed. Same as cut --direction out."""
     cut_command(target, way="out", name=name, as_json=as_json)
 
 
 @fault.command("drop-inbound", epilog=examples("hvlab fault drop-inbound node1"))
 def drop_inbound_command(target: Node, name: LabName = None, as_json: Json = False) -> None:
-    """Drop all packets sent to a node until `heal`. Same as cut --direction in."""
+    """Drop all packets sent to a node until healed. Same as cut --direction in."""
     cut_command(target, way="in", name=name, as_json=as_json)
 
 
@@ -161,7 +190,10 @@ PACKET_LOSS_EXAMPLES = examples("hvlab fault packet-loss node1 --network csv --f
 def lose_command(
     target: Wired,
     share: Annotated[
-        str, typer.Option("--fraction", "--share", help="Fraction of packets to drop: 20% or 0.2.")
+        str,
+        typer.Option(
+            "--fraction", "--share", help="Fraction of packets to drop, such as 20% or 0.2."
+        ),
     ],
     network: OnNetwork = None,
     peer: Peer = None,
@@ -171,17 +203,19 @@ def lose_command(
     name: LabName = None,
     as_json: Json = False,
 ) -> None:
-    """Some packets to and from a node are lost until `heal`; what is lost of a connection comes
-    later. Where wires can be cut. Alias: lose.
+    """Drop a fraction of a host's packets until healed. Alias: lose.
+
+    TCP connections see the loss as delay. Needs the netns fabric, or loopback with hvlab up
+    --relay.
     """
-    from lab.topology.words import wire_share  # loads what other commands need not
+    from lab.topology.words import wire_share  # deferred: slow to import
 
     try:
         lost = wire_share(share)
     except ValueError as exc:
         raise typer.BadParameter(str(exc)) from exc
     if not lost:
-        raise typer.BadParameter("with --fraction 0 nothing is lost: choose more, such as 20%")
+        raise typer.BadParameter("--fraction 0 drops nothing: choose a larger value, such as 20%")
     wires("lose", target, network, peer, way, kind, port, lost, name, as_json)
 
 
@@ -199,7 +233,7 @@ def heal_command(
     name: LabName = None,
     as_json: Json = False,
 ) -> None:
-    """Paths and wires that were cut may be used again: all that fits these words."""
+    """Remove the link and SAN path faults that match the options."""
     if target == "san":
         only_wires("heal", peer, kind, port)
         paths(target, "heal", node, network, name, as_json)
@@ -211,13 +245,15 @@ def heal_command(
 def only_wires(word: str, peer: str | None, kind: str | None, port: int | None) -> None:
     if peer or kind or port:
         raise typer.BadParameter(
-            f"paths to the san are {word} whole: leave --peer, --class and --port out"
+            f"fault {word} san applies to whole paths: omit --peer, --class and --port"
         )
 
 
 def only_paths(node: str | None) -> None:
     if node is not None:
-        raise typer.BadParameter("--node belongs to paths to the san: say --peer for the other end")
+        raise typer.BadParameter(
+            "--node applies only to the SAN: use --peer to name the other end of a link"
+        )
 
 
 def wires(
@@ -233,7 +269,10 @@ def wires(
     as_json: bool,
     slower: tuple[int, float] | None = None,
 ) -> None:
-    """`slower`: to which rate, and by how much delay."""
+    """Apply or heal a link fault and print the result.
+
+    `slower` is (bytes per second, delay in seconds).
+    """
     from lab.wires import faults as network_faults
 
     record = go_to_lab(name)
@@ -250,7 +289,7 @@ def wires(
         return
     typer.echo(f"{WIRE_WORDS[word]}: {'; '.join(map(network_faults.described, meant))}.")
     for one in now if word == "heal" else ():
-        typer.echo(f"Still cut: {network_faults.described(one)}.")
+        typer.echo(f"Still active: {network_faults.described(one)}.")
 
 
 @fault.command(
@@ -263,9 +302,14 @@ def wires(
 def slow_command(
     target: Wired,
     delay: Annotated[
-        str | None, typer.Option("--delay", help="So much later, like 20ms; of the san, 0 ends it.")
+        str | None,
+        typer.Option(
+            "--delay", help="Added delay, such as 20ms. For the SAN, 0 removes the delay."
+        ),
     ] = None,
-    rate: Annotated[str | None, typer.Option("--rate", help="No faster, like 100Mbit/s.")] = None,
+    rate: Annotated[
+        str | None, typer.Option("--rate", help="Bandwidth limit, such as 100Mbit/s.")
+    ] = None,
     network: OnNetwork = None,
     peer: Peer = None,
     way: WayOfWire = "both",
@@ -274,22 +318,24 @@ def slow_command(
     name: LabName = None,
     as_json: Json = False,
 ) -> None:
-    """The wires of a node are slower until `heal`; of the san, every command takes longer."""
+    """Limit or delay a host's links until healed, or delay every command to the SAN."""
     slower = _slower(rate, delay)
     if target == "san":
         only_wires("slow", peer, kind, port)
         if delay is None or rate or network:
-            raise typer.BadParameter("the san is slowed by --delay, and by nothing else")
+            raise typer.BadParameter(
+                "fault slow san needs --delay, and takes neither --rate nor --network"
+            )
         slow_san(slower[1], name, as_json)
         return
     if not any(slower):
-        raise typer.BadParameter("say how slow: --rate 100Mbit/s, --delay 20ms, or both")
+        raise typer.BadParameter("pass --rate (such as 100Mbit/s), --delay (such as 20ms) or both")
     wires("slow", target, network, peer, way, kind, port, 1.0, name, as_json, slower)
 
 
 def _slower(rate: str | None, delay: str | None) -> tuple[int, float]:
-    """Bytes a second and seconds; a delay without a unit is in seconds."""
-    from lab.topology.words import wire_rate, wire_span  # loads what other commands need not
+    """Parse into (bytes per second, seconds). A delay without a unit is in seconds."""
+    from lab.topology.words import wire_rate, wire_span  # deferred: slow to import
 
     if delay and delay.replace(".", "", 1).isdigit():
         delay += "s"
@@ -300,7 +346,7 @@ def _slower(rate: str | None, delay: str | None) -> tuple[int, float]:
 
 
 def slow_san(delay_s: float, name: str | None, as_json: bool) -> None:
-    from lab.faults import san_admin  # loads asyncio, which others need not
+    from lab.faults import san_admin  # deferred: slow to import
 
     record = _with_san("san", name)
     run(san_admin.slow(record, delay_s))
@@ -308,7 +354,7 @@ def slow_san(delay_s: float, name: str | None, as_json: bool) -> None:
     if as_json:
         print_data(data)
     else:
-        typer.echo(f"Each command of the san takes {delay_s:g} s longer.")
+        typer.echo(f"Every command to the SAN is now delayed by {delay_s:g} s.")
 
 
 def paths(
@@ -332,16 +378,18 @@ def paths(
     if as_json:
         print_data({**data, "closed": closed} if word == "cut" else data)
     elif word == "cut":
-        typer.echo(f"{len(whose)} paths to the san are cut; {closed} connections were reset.")
+        typer.echo(
+            f"Cut {plural(len(whose), 'path')} to the SAN and reset {plural(closed, 'connection')}."
+        )
     else:
-        typer.echo(f"{len(whose)} paths to the san are whole again.")
+        typer.echo(f"Restored {plural(len(whose), 'path')} to the SAN.")
 
 
 def _with_san(target: str, name: str | None) -> LabRecord:
     record = go_to_lab(name)
     if target != "san":
-        raise typer.BadParameter(f"only paths to the san can be cut, not to {target!r}: say san")
-    _ = record.san  # says that there is none
+        raise typer.BadParameter(f"invalid target {target!r} for a path fault: expected san")
+    _ = record.san  # raises if the lab has no SAN
     return record
 
 

@@ -1,4 +1,4 @@
-"""`hvlab fault --list` and `inject`: faults by name, for a while, each with its proof."""
+"""`hvlab fault --list`, `inject` and `clock`: named faults, injected for a time and verified."""
 
 import asyncio
 import random
@@ -35,7 +35,7 @@ def listing(
     from lab.faults.roles import ROLES
 
     rows: dict[str, dict[str, Any]] = {}
-    table = _table("fault", "hits", "what happens", "needs", "fabrics")
+    table = _table("fault", "target", "effect", "needs", "fabrics")
     for name, live in LIVE_FAULTS.items():
         entry = CATALOG[name]
         fabrics = (*(["simulated"] if entry.is_simulated else []), "loopback", "netns")
@@ -51,14 +51,14 @@ def listing(
     if as_json:
         print_data({"faults": rows, "roles": ROLES})
         return
-    others = _table("fault", "what happens", "use")
+    others = _table("fault", "effect", "use")
     for name, entry in CATALOG.items():
         if name not in LIVE_FAULTS:
             others.add_row(name, entry.summary, _other_use(entry))
     console = rich.console.Console()
     console.print("Faults for hvlab fault inject:", table)
     console.print("\nOther faults:", others)
-    console.print("\nWhom it hits is a name, or a role:")
+    console.print("\nA target is a name or one of these roles:")
     for role, words in ROLES.items():
         console.print(f"  {role:<9} {words}", highlight=False)
 
@@ -71,23 +71,33 @@ def _table(*headings: str) -> rich.table.Table:
 
 
 def _other_use(entry: FaultType) -> str:
-    """Say where a fault that `inject` lacks is available."""
+    """Return where to use a fault that `inject` does not support."""
     return f"'{entry.script}' in a scenario script" if entry.script else "hvlab sim --matrix"
 
 
 def inject(
-    name: Annotated[str, typer.Argument(metavar="FAULT", help="One of hvlab fault --list.")],
+    name: Annotated[
+        str, typer.Argument(metavar="FAULT", help="Name of the fault (see hvlab fault --list).")
+    ],
     role: Annotated[
-        str, typer.Argument(metavar="[WHO]", help="A node, a coordinator, or a role: owner, ...")
+        str,
+        typer.Argument(
+            metavar="[TARGET]",
+            help="A node, a coordinator, or a role such as owner (see hvlab fault --list).",
+        ),
     ] = "random",
-    lasts: Annotated[str, typer.Option("--for", metavar="TIME", help="Then it heals.")] = USUAL,
-    seed: Annotated[int | None, typer.Option(help="Of the choice among several.")] = None,
+    lasts: Annotated[
+        str, typer.Option("--for", metavar="TIME", help="How long the fault lasts, at most 10s.")
+    ] = USUAL,
+    seed: Annotated[
+        int | None, typer.Option(help="Seed for choosing among matching targets. Default: random.")
+    ] = None,
     lab: LabName = None,
     as_json: Json = False,
 ) -> None:
-    """Inject a fault for a while, then heal it, and verify both. Alias: strike.
+    """Inject a fault for a while, heal it, and verify both steps. Alias: strike.
 
-    Exit code 4: nobody can say that it took effect, or that it healed. Ctrl-C heals at once.
+    Ctrl-C heals it at once. Exits with 4 if the effect or the healing could not be verified.
     """
     from lab.topology.words import wire_span
 
@@ -103,13 +113,13 @@ def inject(
 
 
 def _live_fault_name(name: str) -> str:
-    """Resolve a name or alias. Raises BadWords unless the fault has a live backend."""
+    """Resolve a name or alias. Raises UsageError unless the fault has a live backend."""
     from lab.faults.live import LIVE_FAULTS
     from lab.topology.marked_yaml import did_you_mean
 
     found = find(name)
     if found is None:
-        raise BadWords(f"there is no fault {name!r}: {did_you_mean(name, LIVE_FAULTS)}")
+        raise BadWords(f"unknown fault {name!r}: {did_you_mean(name, LIVE_FAULTS)}")
     if found.name not in LIVE_FAULTS:
         raise BadWords(f"fault inject does not support {name!r}: use {_other_use(found)}")
     return found.name
@@ -124,7 +134,7 @@ async def _inject(
     draw: random.Random,
     as_json: bool,
 ) -> dict[str, str]:
-    """What proves it, by victim."""
+    """Inject the fault, wait, and heal it. Return the evidence of its effect for each target."""
     from contextlib import AsyncExitStack
 
     from cli.io.client import Client
@@ -143,18 +153,21 @@ async def _inject(
         await asyncio.sleep(lasts_s)
         proofs = {fault.victim: await fault.verify() for fault in faults}
     for victim, proof in proofs.items():
-        note(f"{victim}: {proof}; it has healed.")
+        note(f"{victim}: {proof}; healed.")
     return proofs
 
 
 def clock(
-    node: Annotated[str, typer.Argument(metavar="NODE")],
-    rate: Annotated[float, typer.Option(help="From 0.99 to 1.01; 1 is this machine's own.")],
+    node: Annotated[str, typer.Argument(metavar="NODE", help="Name of the node.")],
+    rate: Annotated[
+        float, typer.Option(help="Clock rate relative to this machine's clock, from 0.99 to 1.01.")
+    ],
     name: LabName = None,
     as_json: Json = False,
 ) -> None:
-    """Let the clock of a node run fast or slow from now on; it never jumps. Its topology must give
-    it a clock of its own.
+    """Make a node's clock run fast or slow from now on, without a jump.
+
+    The node must have a clock key in the topology.
     """
     from lab.faults.clock_control import turn
 
@@ -164,11 +177,13 @@ def clock(
         data = {"fault": "clock", "target": node, "lab": record.name}
         print_data({**data, "rate": rate, "before": before})
     else:
-        typer.echo(f"The clock of {node} runs at {rate:g} of this machine's; before: {before:g}.")
+        typer.echo(
+            f"The clock of {node} now runs at {rate:g} times this machine's (was {before:g})."
+        )
 
 
 def add_to(_app: typer.Typer) -> None:
-    """Into the group `hvlab fault`, which is there already."""
+    """Register these commands in the existing `hvlab fault` group."""
     fault.callback(invoke_without_command=True)(listing)
     fault.command(epilog=examples("hvlab fault clock node2 --rate 0.99"))(clock)
     epilog = examples(

@@ -1,7 +1,6 @@
-"""The commands that start a lab, end it and read its logs.
+"""`hvlab up`, `down`, `logs` and `schema`, and helpers shared by the lab commands.
 
-What loads the models of topologies is imported where it is needed: it takes longer than most
-commands do.
+The topology models are imported on demand, because that takes longer than most commands.
 """
 
 import asyncio
@@ -24,13 +23,14 @@ from cli.session import Json, examples
 from hvlab._root import child_environment
 from lab.errors import LabError
 from lab.home import Home, LabRecord
+from protocol.units import plural
 
 if TYPE_CHECKING:
     from lab.process.reaper import Keeper
 
 LabName = Annotated[
     str | None,
-    typer.Option("--name", metavar="LAB", help="Which lab; left out: the only running one."),
+    typer.Option("--name", metavar="LAB", help="Name of the lab. Default: the only running lab."),
 ]
 LOOK_EVERY_S = 0.1
 HVLAB = (sys.executable, "-m", "lab")
@@ -41,7 +41,7 @@ def home() -> Home:
 
 
 def go_to_lab(name: str | None) -> LabRecord:
-    """That lab. If it was started without root, this process goes where its networks are."""
+    """Return the lab's record. For a rootless lab, also move this process into its namespaces."""
     record = home().lab(name)
     if record.fabric == "netns":
         from lab.netns.rootless import join
@@ -51,23 +51,24 @@ def go_to_lab(name: str | None) -> LabRecord:
 
 
 def find_api(name: str | None) -> str:
-    """The URL of a lab's API."""
+    """Return the URL of a lab's API."""
     record = go_to_lab(name)
     if not record.is_running():
         raise LabError(
-            f"lab {record.name!r} does not run any more: hvlab down --name {record.name}"
+            f"lab {record.name!r} is no longer running: remove it with hvlab down --name "
+            f"{record.name}"
         )
     if not record.api:
-        raise LabError(f"lab {record.name!r} is still being started: wait a moment")
+        raise LabError(f"lab {record.name!r} is still starting: try again in a moment")
     if len(record.coordinators) <= 1:
         return record.api
-    from lab.deploy.leaders import any_api  # only such a lab needs to ask
+    from lab.deploy.leaders import any_api  # needed only with several coordinators
 
     return str(run(any_api(record)))
 
 
 class KeepingDesk(LiveRunner):
-    """The desk of a process with which the labs end that it starts."""
+    """A runner whose labs are stopped when its process ends."""
 
     def __init__(self, process: contextlib.ExitStack) -> None:
         super().__init__(find_api)
@@ -75,7 +76,7 @@ class KeepingDesk(LiveRunner):
         self._keeper: Keeper | None = None
 
     def keep(self, lab: str) -> None:
-        """To be called before that lab is started."""
+        """Register a lab for cleanup. Call this before starting the lab."""
         if self._keeper is None:
             from lab.process.reaper import keeping
 
@@ -88,7 +89,7 @@ def print_data(data: Any) -> None:
 
 
 def noting(as_json: bool) -> Callable[[str], None]:
-    """Says on the terminal what is being done; scripts want no remarks."""
+    """Return a function that prints progress to stderr, or nothing with --json."""
     console = rich.console.Console(stderr=True)
 
     def note(line: str) -> None:
@@ -99,7 +100,7 @@ def noting(as_json: bool) -> Callable[[str], None]:
 
 
 async def ending_in_order(work: Coroutine[Any, Any, Any]) -> Any:
-    """SIGTERM and SIGHUP end it as Ctrl-C does: what it has started is ended with it."""
+    """Run `work`, cancelling it on SIGTERM and SIGHUP as on Ctrl-C, so that it can clean up."""
     loop, task = asyncio.get_running_loop(), asyncio.ensure_future(work)
     before = {sig: signal.getsignal(sig) for sig in (signal.SIGTERM, signal.SIGHUP)}
     for sig in before:
@@ -115,26 +116,43 @@ async def ending_in_order(work: Coroutine[Any, Any, Any]) -> Any:
 def up(
     ctx: typer.Context,
     topology: Annotated[
-        str, typer.Argument(metavar="[TOPOLOGY]", help="A file, or a built-in name.")
+        str,
+        typer.Argument(
+            metavar="[TOPOLOGY]",
+            help="A topology file, or a built-in name (see hvlab topology list).",
+        ),
     ] = "demo",
     fabric: Annotated[
-        str | None, typer.Option(help="What makes the networks; left out: loopback.")
+        str | None,
+        typer.Option(
+            help="How the networks are implemented: loopback, netns (network namespaces) or "
+            "compose (containers). Default: loopback."
+        ),
     ] = None,
     rootless: Annotated[
-        bool, typer.Option("--rootless", help="The fabric netns in a user namespace.")
+        bool,
+        typer.Option("--rootless", help="Use the netns fabric without root, in a user namespace."),
     ] = False,
     relay: Annotated[
-        bool, typer.Option("--relay", help="On loopback, too, every wire can be cut and slowed.")
+        bool,
+        typer.Option(
+            "--relay",
+            help="Route loopback traffic through a relay, so that every link can be cut or slowed.",
+        ),
     ] = False,
     bare: Annotated[
-        bool, typer.Option("--bare", help="Nodes that nobody has set up yet, and no cluster.")
+        bool,
+        typer.Option(
+            "--bare", help="Start unconfigured nodes and form no cluster (see hvlab sconfig)."
+        ),
     ] = False,
     name: Annotated[
-        str | None, typer.Option(metavar="LAB", help="What to call it; left out: as its topology.")
+        str | None,
+        typer.Option(metavar="LAB", help="Name of the lab. Default: the name in the topology."),
     ] = None,
     as_json: Json = False,
 ) -> None:
-    """Start a lab: its programs, its cluster, its VMs."""
+    """Start a lab: launch its nodes, form the cluster and create its VMs."""
     from lab.process.fork_server import nursery
     from lab.topology.topology import find_topology
 
@@ -147,14 +165,17 @@ def up(
         wanted = wanted.with_bare_nodes()
     if rootless:
         if fabric not in (None, "netns"):
-            raise typer.BadParameter(f"--rootless is for the fabric netns, not for {fabric}")
+            raise typer.BadParameter(
+                f"--rootless works only with the netns fabric, not with {fabric}"
+            )
         from lab.netns.rootless import begin
 
         begin()
     note, made_by = noting(as_json), fabric or ("netns" if rootless else "loopback")
     if isinstance(runner := ctx.find_root().obj, KeepingDesk):
         runner.keep(wanted.name)
-    # It gets ready while the rest is imported; a namespace is entered by who is started alone.
+    # The fork server starts while the rest is imported. It serves loopback only: a process that
+    # enters a namespace must be started on its own.
     with nursery() if made_by == "loopback" else contextlib.nullcontext():
         from lab.deploy.form_cluster import bring_up
 
@@ -164,27 +185,30 @@ def up(
         return
     look = "hvlab status" if wanted.members else f"hvlab sconfig {next(iter(wanted.nodes))}"
     typer.echo(
-        f"{record.name} is up: {len(record.nodes)} nodes, API at {record.api}. "
-        f"{'Look' if wanted.members else 'Begin'} with {look}, end it with hvlab down."
+        f"{record.name} is up: {plural(len(record.nodes), 'node')}, API at {record.api}. "
+        f"{'Inspect it' if wanted.members else 'Begin'} with {look}; stop it with hvlab down."
     )
 
 
 def down(
     name: LabName = None,
-    everything: Annotated[bool, typer.Option("--all", help="All labs, stale ones too.")] = False,
+    everything: Annotated[
+        bool, typer.Option("--all", help="Stop all labs, including stale ones.")
+    ] = False,
     as_json: Json = False,
 ) -> None:
-    """End a lab: every process of it, and its folder."""
+    """Stop all processes of a lab and delete its state folder."""
     if everything and name is not None:
-        raise typer.BadParameter("--all and --name exclude each other: say one of them")
+        raise typer.BadParameter("--all and --name are mutually exclusive")
     from lab.deploy.supervisor import stop_lab
 
     records = home().labs() if everything else (go_to_lab(name),)
     note = noting(as_json)
-    # One can go to the networks of one lab only, and nobody comes back from there.
+    # A process can enter the namespaces of only one rootless lab and cannot leave them, so each is
+    # stopped by a child process.
     apart = [record for record in records if everything and is_elsewhere(record)]
     for record in apart:
-        note(f"{record.name}: ending it from within its namespaces")
+        note(f"{record.name}: stopping it from inside its namespaces")
         subprocess.run(
             [*HVLAB, "down", "--name", record.name, "--json"],
             check=True,
@@ -194,7 +218,7 @@ def down(
 
     async def end() -> None:
         for record in (one for one in records if one not in apart):
-            note(f"{record.name}: ending {len(record.processes)} programs")
+            note(f"{record.name}: stopping {plural(len(record.processes), 'process', 'processes')}")
             await stop_lab(record)
 
     run(end())
@@ -205,7 +229,7 @@ def down(
         return
     for line in cleared:
         note(line)
-    ended_words = f"Ended: {', '.join(ended)}." if ended else "There is no lab."
+    ended_words = f"Stopped: {', '.join(ended)}." if ended else "There are no labs."
     typer.echo(ended_words)
 
 
@@ -218,14 +242,14 @@ def is_elsewhere(record: LabRecord) -> bool:
 
 
 def left_behind() -> list[str]:
-    """Remove what starts that were cut short have left of networks; a line for each."""
+    """Remove the networks that interrupted starts left behind. Return a message for each."""
     from lab.fabric.registry import FABRICS
 
     return [line for fabric in FABRICS.values() for line in fabric().clear(home())]
 
 
 def told(path: Path, name: str, lines: int, as_json: bool) -> int:
-    """Print the last lines of a log; the size up to which it was read."""
+    """Print the last complete lines of a log, and return the offset after them."""
     content = path.read_bytes() if path.exists() else b""
     whole = content[: content.rfind(b"\n") + 1]
     for line in whole.decode(errors="replace").splitlines()[-lines:] if lines else ():
@@ -241,7 +265,7 @@ def _tell(name: str, line: str, as_json: bool) -> None:
 
 
 async def follow_logs(record: LabRecord, read: dict[str, int], as_json: bool) -> None:
-    """Print what is added to the logs until the lab has ended."""
+    """Print new log lines until the lab stops."""
     while record.is_running():
         for name, at in read.items():
             path = record.log_path(name)
@@ -259,21 +283,29 @@ async def follow_logs(record: LabRecord, read: dict[str, int], as_json: bool) ->
 
 def logs(
     target: Annotated[
-        str | None, typer.Argument(metavar="[NODE|coordinator]", help="Left out: all.")
+        str | None,
+        typer.Argument(
+            metavar="[NODE|coordinator]",
+            help="Show only this process's log. Default: all processes.",
+        ),
     ] = None,
-    follow: Annotated[bool, typer.Option("--follow", "-f", help="Go on with new lines.")] = False,
-    lines: Annotated[int, typer.Option(min=0, help="How many of the last lines.")] = 100,
+    follow: Annotated[
+        bool, typer.Option("--follow", "-f", help="Keep printing new lines until the lab stops.")
+    ] = False,
+    lines: Annotated[
+        int, typer.Option(min=0, help="Number of lines to show from the end of each log.")
+    ] = 100,
     name: LabName = None,
     as_json: Json = False,
 ) -> None:
-    """Print what the programs of a lab have logged."""
+    """Print the logs of a lab's processes."""
     record = home().lab(name)
     others = (*record.stores, *record.sans, *record.relays)
     programs = (*record.coordinators, *record.nodes, *others)
     names = [one.name for one in programs]
     if target is not None:
         if target not in names:
-            record.node(target)  # says which there are
+            record.node(target)  # raises an error that lists the nodes
         names = [target]
     read = {one: told(record.log_path(one), one, lines, as_json) for one in names}
     if follow:
@@ -281,7 +313,7 @@ def logs(
 
 
 def schema() -> None:
-    """Print the JSON schema of topology files, for editors."""
+    """Print the JSON Schema of topology files, for use in editors."""
     from lab.topology.topology import topology_schema
 
     typer.echo(json.dumps(topology_schema(), indent=2))
@@ -289,7 +321,7 @@ def schema() -> None:
 
 def add_to(app: typer.Typer) -> None:
     app.command(
-        epilog=examples("hvlab up", "hvlab up my-lab.yaml --name rehearsal", "hvlab up --json")
+        epilog=examples("hvlab up", "hvlab up my-lab.yaml --name staging", "hvlab up --json")
     )(up)
     app.command(epilog=examples("hvlab down", "hvlab down --all"))(down)
     app.command(epilog=examples("hvlab logs node1 --follow", "hvlab logs coordinator"))(logs)

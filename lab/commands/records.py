@@ -1,4 +1,6 @@
-"""`hvlab record` and `hvlab check`: what is seen of a lab, and what that proves."""
+"""`hvlab record` and `hvlab check`: record a lab from outside, and check the record's
+invariants.
+"""
 
 import asyncio
 import signal
@@ -20,29 +22,31 @@ if TYPE_CHECKING:
 
 
 def record(
-    file: Annotated[Path, typer.Argument(metavar="FILE", help="A new file, for hvlab check.")],
+    file: Annotated[
+        Path, typer.Argument(metavar="FILE", help="File to write. It must not exist yet.")
+    ],
     name: LabName = None,
     as_json: Json = False,
 ) -> None:
-    """Write down what a lab does, seen from outside, until Ctrl-C or until the lab ends.
+    """Record a lab's behaviour from outside, until Ctrl-C or until the lab stops.
 
-    Hurt the lab meanwhile, then judge the file with hvlab check.
+    Inject faults meanwhile, then check the file with hvlab check.
     """
     lab = go_to_lab(name)
     api = find_api(name)
-    from lab.recording.file import new_record  # with the models of lines
+    from lab.recording.file import new_record  # deferred: slow to import
 
     with new_record(file) as write:
-        noting(as_json)(f"Recording {lab.name} into {file}: Ctrl-C ends it.")
+        noting(as_json)(f"Recording {lab.name} to {file}. Press Ctrl-C to stop.")
         run(_record(lab, api, write))
     if as_json:
         print_data({"lab": lab.name, "file": str(file)})
     else:
-        typer.echo(f"Recorded. Judge it with hvlab check {file}")
+        typer.echo(f"Recorded. Check it with hvlab check {file}")
 
 
 async def _record(lab: LabRecord, url: str, write: "Callable[[Line], None]") -> None:
-    """Signals end it in order."""
+    """Record until the lab stops or a SIGINT, SIGTERM or SIGHUP arrives."""
     from lab.recording.live import Recorder
 
     api = Client(url)
@@ -54,14 +58,21 @@ async def _record(lab: LabRecord, url: str, write: "Callable[[Line], None]") -> 
 
 
 def check(
-    file: Annotated[Path, typer.Argument(metavar="FILE", help="What hvlab record has written.")],
+    file: Annotated[
+        Path,
+        typer.Argument(
+            metavar="FILE",
+            help="A record written by hvlab record, or by --record of hvlab play or hvlab sim.",
+        ),
+    ],
     as_json: Json = False,
 ) -> None:
-    """Judge a record of a lab: which promises it shows kept or broken, and by which of its lines.
+    """Check a record against the cluster's invariants, citing the lines that show a violation.
 
-    Exit code 0: none is broken; 1: one is; 4: it shows too little to say so.
+    Exit codes: 0 no invariant is violated, 1 one is violated, 4 the record shows too little to
+    decide.
     """
-    from lab.checker.judge import judged  # with its models, which other commands need not load
+    from lab.checker.judge import judged  # deferred: slow to import
     from lab.checker.record import NoRecord, read_record
     from lab.checker.report import as_data, told
 
@@ -70,10 +81,10 @@ def check(
             text = list(lines)
         judgement = judged(read_record(text))
     except (OSError, UnicodeDecodeError) as exc:
-        reason = exc.strerror if isinstance(exc, OSError) else "it is not text in UTF-8"
+        reason = exc.strerror if isinstance(exc, OSError) else "not UTF-8 text"
         raise BadWords(f"cannot read {file}: {reason}") from exc
     except NoRecord as exc:
-        raise BadWords(f"{file} is no record: {exc}") from exc
+        raise BadWords(f"{file} is not a valid record: {exc}") from exc
     if as_json:
         print_data(as_data(judgement, text))
     else:

@@ -1,4 +1,4 @@
-"""`hvlab play`: scenarios on the fabric of one's choice, and whether they came true."""
+"""`hvlab play`: run scenario scripts on any fabric and check their expectations."""
 
 import contextlib
 import shlex
@@ -15,6 +15,7 @@ from cli.errors import DONE, BadWords
 from cli.io.runner import run
 from cli.session import Json, examples
 from lab.commands.labs import ending_in_order, home, noting, print_data
+from protocol.units import plural
 
 if TYPE_CHECKING:
     from lab.scenarios.played import Played
@@ -24,36 +25,49 @@ if TYPE_CHECKING:
 def play(
     scripts: Annotated[
         list[Path],
-        typer.Argument(metavar="SCRIPT...", help="Scripts, or the folders that they are in."),
+        typer.Argument(
+            metavar="SCRIPT...", help="Scenario scripts, or folders that each contain one."
+        ),
     ],
     fabric: Annotated[
-        str, typer.Option(help="simulated, loopback, netns or compose: where they are played.")
+        str, typer.Option(help="Where to run: simulated, loopback, netns or compose.")
     ] = "simulated",
     seed: Annotated[
-        int | None, typer.Option(min=0, help="Of chance in simulated time; else the script's.")
+        int | None,
+        typer.Option(min=0, help="Random seed of the simulation. Default: the script's seed."),
     ] = None,
     record: Annotated[
         Path | None,
-        typer.Option(metavar="FILE", help="Write what happened to a new file, for hvlab check."),
+        typer.Option(
+            metavar="FILE",
+            help="Write a record for hvlab check to this new file. Needs a single simulated "
+            "script.",
+        ),
     ] = None,
     junit: Annotated[
-        Path | None, typer.Option(metavar="FILE", help="Write the verdicts as JUnit's XML.")
+        Path | None,
+        typer.Option(metavar="FILE", help="Write the results to this file as JUnit XML."),
     ] = None,
     html: Annotated[
-        Path | None, typer.Option(metavar="FILE", help="Write a report with a time line of each.")
+        Path | None,
+        typer.Option(metavar="FILE", help="Write an HTML report with a timeline of each scenario."),
     ] = None,
     as_json: Json = False,
 ) -> None:
-    """Play scenarios, in simulated time or on labs of real processes, each of which must come to
-    stand as the simulated one stands, and judge what is expected of them.
+    """Run scenario scripts and check their expectations.
 
-    Exit code 0: all came true; 1: one did not; 4: one proves nothing.
+    Scenarios run in simulated time, or with --fabric on real processes, which must reach the same
+    state as the simulation.
+
+    Exit codes: 0 all passed, 1 one failed, 4 one was inconclusive.
     """
     from lab.recording.simulated import recorded
     from lab.scenarios.played import EXIT_CODES, as_junit, worst
 
     if record is not None and (fabric != "simulated" or len(scripts) > 1):
-        raise BadWords("--record is for one script, simulated: record real labs by hvlab record")
+        raise BadWords(
+            "--record needs a single script on the simulated fabric: use hvlab record for real labs"
+        )
 
     check_folders(junit, html)
     reports: list[tuple[Path, Callable[[Sequence[Played]], str]]] = []
@@ -69,7 +83,12 @@ def play(
         with contextlib.closing(each_played(scripts, fabric, seed, as_json, watched)) as playing:
             for one in playing:
                 played.append(one)
-                for file, told in reports:  # after each: a run that breaks off leaves what it has
+                for (
+                    file,
+                    told,
+                ) in (
+                    reports
+                ):  # after each scenario, so that an interrupted run leaves partial reports
                     file.write_text(told(played), encoding="utf-8")
     verdict = worst(one.verdict for one in played)
     if as_json:
@@ -82,26 +101,29 @@ def play(
 
 
 def check_folders(*files: Path | None) -> None:
-    """A report that cannot be written is refused before anything starts."""
+    """Raise UsageError for a report path that is a folder or lies in a missing one."""
     for file in files:
         if file is not None and (file.is_dir() or not file.absolute().parent.is_dir()):
-            raise BadWords(f"no file can be written at {file}: give one in a folder that is there")
+            raise BadWords(f"cannot write {file}: expected a file name in an existing folder")
 
 
 def each_played(
     scripts: Sequence[Path], fabric: str, seed: int | None, as_json: bool, watched: "Watched"
 ) -> "Generator[Played, None, None]":
-    """One after the other, as soon as each is over; every mistake is found before the first."""
+    """Run the scripts in order, yielding each result.
+
+    All are validated before the first one runs.
+    """
     from lab.fabric.layout import COMPOSE
     from lab.process.reaper import keeping
-    from lab.scenarios import playing  # with the simulation and all that starts labs
+    from lab.scenarios import playing  # deferred: slow to import
 
     made_by, note = playing.fabric_of(fabric), noting(as_json)
     for path in scripts:
         playing.read(path)
     tales: Iterable[playing.Told] = (playing.simulated(path, seed, watched) for path in scripts)
     if made_by is not None:
-        note(f"{len(scripts)} to be played in simulated time first")
+        note(f"Running {plural(len(scripts), 'scenario')} in simulated time first")
         tales = list(tales)
         for told in tales:
             playing.refuse_what_no_lab_can(told, made_by)
@@ -127,7 +149,7 @@ def each_played(
 
 
 def summary(played: "Sequence[Played]") -> str:
-    """All that did not come true, a line each, and how many of them did."""
+    """Return a line for each unmet expectation, then the totals by verdict."""
     off = [
         f"{judged.verdict.value}: {one.name}: {judged.words}: {judged.found}"
         for one in played
@@ -136,7 +158,7 @@ def summary(played: "Sequence[Played]") -> str:
     ]
     counts = Counter(one.verdict.value for one in played)
     told = ", ".join(f"{count} {verdict}" for verdict, count in counts.items())
-    return "\n".join([*off, f"{len(played)} played on {played[0].fabric}: {told}"])
+    return "\n".join([*off, f"{plural(len(played), 'scenario')} on {played[0].fabric}: {told}"])
 
 
 def add_to(app: typer.Typer) -> None:

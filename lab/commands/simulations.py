@@ -1,4 +1,4 @@
-"""`hvlab sim`: the cluster in simulated time, hurt by seeds or by tables, and checked."""
+"""`hvlab sim`: seeded and exhaustive fault simulation, with invariant checks."""
 
 import shlex
 import sys
@@ -19,41 +19,67 @@ SEEDS = 1000
 
 def sim(
     seeds: Annotated[
-        int | None, typer.Option(min=1, help="How many seeds to play; 1000, or 1 with --seed.")
+        int | None,
+        typer.Option(min=1, help="Number of seeds to run. Default: 1000, or 1 with --seed."),
     ] = None,
-    seed: Annotated[int | None, typer.Option(min=0, help="The first of them.")] = None,
+    seed: Annotated[
+        int | None,
+        typer.Option(
+            min=0, help="First seed. Without --seeds, replay only this seed in detail. Default: 0."
+        ),
+    ] = None,
     tables: Annotated[
-        bool, typer.Option("--tables", help="Before them, every broken network, and the matrix.")
+        bool,
+        typer.Option(
+            "--exhaustive",
+            "--tables",
+            help="Before the seeds, also run every network partition and the fault matrix.",
+        ),
     ] = False,
     matrix: Annotated[
-        bool, typer.Option("--matrix", help="Every step of a migration with every fault, instead.")
+        bool,
+        typer.Option(
+            "--matrix",
+            help="Instead of seeds, run the fault matrix: every fault at every step of a "
+            "migration.",
+        ),
     ] = False,
     storage: Annotated[
-        bool, typer.Option("--storage", help="Seeds of a lab with shared disks instead.")
+        bool, typer.Option("--storage", help="Simulate a cluster with shared disks.")
     ] = False,
     rare: Annotated[
-        bool, typer.Option("--rare", help="Seeds of orders that chance hardly ever finds instead.")
+        bool,
+        typer.Option(
+            "--rare", help="Simulate rare event orderings that random seeds hardly ever reach."
+        ),
     ] = False,
     record: Annotated[
         Path | None,
-        typer.Option(metavar="FILE", help="Write what happened to a new file, for hvlab check."),
+        typer.Option(
+            metavar="FILE", help="Write a record for hvlab check to this new file. Needs --seed."
+        ),
     ] = None,
     html: Annotated[
-        Path | None, typer.Option(metavar="FILE", help="Write the matrix as a page.")
+        Path | None,
+        typer.Option(metavar="FILE", help="With --matrix, write the results to this file as HTML."),
     ] = None,
     as_json: Json = False,
 ) -> None:
-    """Play seeds of the simulated cluster and check its promises after every event."""
+    """Simulate the cluster under seeded random faults, checking its invariants after every
+    event.
+    """
     if record is not None and (seed is None or seeds is not None):
-        raise typer.BadParameter("--record is for one seed: say --seed N, without --seeds")
+        raise typer.BadParameter("--record needs a single seed: pass --seed N without --seeds")
     if html is not None and not matrix:
-        raise typer.BadParameter("--html is for the matrix: say --matrix, too")
+        raise typer.BadParameter("--html needs --matrix")
     if matrix:
         if seeds is not None or storage or rare or tables:
-            raise typer.BadParameter("--matrix is played alone: leave the other words out")
+            raise typer.BadParameter(
+                "--matrix cannot be combined with --seeds, --storage, --rare or --exhaustive"
+            )
         raise typer.Exit(DONE if _matrix(seed, html, as_json) else FAILED)
     if storage and rare:
-        raise typer.BadParameter("--storage and --rare are seeds of their own: choose one")
+        raise typer.BadParameter("--storage and --rare are mutually exclusive")
     console = rich.console.Console(stderr=as_json)
     well = not tables or _tables(console)
     kind = "storage" if storage else "rare" if rare else ""
@@ -71,7 +97,7 @@ def _seeds(
     record: Path | None,
     console: rich.console.Console,
 ) -> bool:
-    """One seed with all that can be told of it, or many."""
+    """Replay one seed in detail, or run a range of seeds. Return whether all passed."""
     from lab.recording.simulated import recorded
     from lab.simulation.runners import rare_seeds, seeds, storage_seeds
 
@@ -91,7 +117,7 @@ def _tables(console: rich.console.Console) -> bool:
 
 
 def _matrix(seed: int | None, html: Path | None, as_json: bool) -> bool:
-    """Also as a page, and as data."""
+    """Run the fault matrix and write the requested reports. Return whether it passed."""
     check_folders(html)
     from lab.bench.report import Machine
     from lab.matrix import report

@@ -1,4 +1,4 @@
-"""`hvlab topology`: which topologies come with hvlab, and what a file comes to when it is read."""
+"""`hvlab topology`: list, check and convert topologies."""
 
 from dataclasses import asdict
 from pathlib import Path
@@ -15,13 +15,19 @@ if TYPE_CHECKING:
     from lab.topology.topology import Topology
 
 family = typer.Typer(
-    no_args_is_help=True, help="Topologies: list, show, compose, form; processors."
+    no_args_is_help=True,
+    help="List, check and convert topologies, the YAML files that describe labs.",
 )
-Wanted = Annotated[str, typer.Argument(metavar="TOPOLOGY", help="A file, or a built-in name.")]
+Wanted = Annotated[
+    str,
+    typer.Argument(
+        metavar="TOPOLOGY", help="A topology file, or a built-in name (see hvlab topology list)."
+    ),
+]
 
 
 def summary(topology: "Topology") -> dict[str, Any]:
-    """A topology in numbers, for lists."""
+    """Return a topology's key figures, for listings."""
     shaped = [
         name
         for name, network in topology.networks.items()
@@ -40,7 +46,7 @@ def summary(topology: "Topology") -> dict[str, Any]:
 
 @family.command("list", epilog=examples("hvlab topology list", "hvlab topology list --json"))
 def list_all(as_json: Json = False) -> None:
-    """List the topologies that come with hvlab, for `hvlab up NAME`."""
+    """List the built-in topologies. Start one with hvlab up NAME."""
     from lab.topology.topology import about, builtin, builtins
 
     rows = [{**summary(builtin(name)), "about": about(name)} for name in builtins()]
@@ -56,7 +62,7 @@ def list_all(as_json: Json = False) -> None:
     epilog=examples("hvlab topology show one-wire", "hvlab topology show my-lab.yaml --json")
 )
 def show(topology: Wanted, as_json: Json = False) -> None:
-    """Print a topology; a file is checked as `hvlab up` would."""
+    """Validate a topology as hvlab up would, and print it."""
     from lab.topology.topology import builtins, dump_topology, find_topology, text_of
 
     found = find_topology(topology)
@@ -70,7 +76,7 @@ def show(topology: Wanted, as_json: Json = False) -> None:
 
 @family.command(epilog=examples("hvlab topology processors", "hvlab topology processors --json"))
 def processors(as_json: Json = False) -> None:
-    """List the processors that nodes can have, the older ones of each maker first."""
+    """List the processor models that nodes can have, oldest first for each vendor."""
     rows = [
         {**asdict(processor), "maker": processor.maker.value} for processor in PROCESSORS.values()
     ]
@@ -89,7 +95,7 @@ def processors(as_json: Json = False) -> None:
     )
 )
 def compose(topology: Wanted) -> None:
-    """Print the compose file that makes a lab of containers."""
+    """Print a Docker Compose file that runs the topology in containers."""
     from lab.containers.addressing import unmade
     from lab.containers.document import compose_text
     from lab.topology.topology import find_topology
@@ -97,7 +103,7 @@ def compose(topology: Wanted) -> None:
     found = find_topology(topology)
     text = compose_text(found, topology)
     if left_out := unmade(found):
-        typer.echo(f"without their delays and losses: {', '.join(left_out)}", err=True)
+        typer.echo(f"delay and loss are not applied to: {', '.join(left_out)}", err=True)
     typer.echo(text, nl=False)
 
 
@@ -105,9 +111,9 @@ def compose(topology: Wanted) -> None:
     epilog=examples("hvlab topology form compose/topology.yaml --api http://127.0.0.1:8480")
 )
 def form(topology: Wanted, api: ApiUrl = None, as_json: Json = False) -> None:
-    """Make a cluster of programs that run, such as containers, with the topology's disks and VMs.
+    """Form a cluster from nodes that are already running, such as containers.
 
-    A cluster that has formed before is left as it is.
+    Also creates the topology's disks and VMs. An existing cluster is left unchanged.
     """
     from lab.containers.forming import form_at
     from lab.topology.topology import find_topology
@@ -117,7 +123,7 @@ def form(topology: Wanted, api: ApiUrl = None, as_json: Json = False) -> None:
     if as_json:
         print_data({"api": url, "formed": formed})
     else:
-        typer.echo(f"{'The cluster has formed' if formed else 'It had formed before'}: {url}")
+        typer.echo(f"{'Cluster formed' if formed else 'Cluster was already formed'}: {url}")
 
 
 def add_to(app: typer.Typer) -> None:

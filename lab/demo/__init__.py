@@ -1,1 +1,5 @@
-"""The demonstration: eight steps with a running cluster, each of which checks itself."""
+"""`hvlab demo`: eight self-checking steps on a running cluster.
+
+Start at `steps.py`. `driver.py` talks to the lab, `checks.py` evaluates each step, and `report.py`
+prints the results.
+"""

@@ -1,4 +1,4 @@
-"""What each step of the demonstration must have shown: facts in, a verdict in a sentence out."""
+"""The pass criteria of the demo's steps: pure functions from observations to a verdict."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -6,19 +6,21 @@ from itertools import pairwise
 from typing import Any
 
 from protocol.names import PAGE_BYTES
-from protocol.units import format_ms, format_rate
+from protocol.units import format_ms, format_rate, plural
 
 Row = Mapping[str, Any]
 
 COMING_ONLINE = 1200
 MID_COPY = ("S5", "S6")
 STALL_MAX_S = 3.0
-"""Steps are told about once a second, so a guest that runs never seems to stand for longer."""
+"""Guests report their step count about once a second, so a running guest never seems stalled this
+long.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """`ok` None: what should have been shown did not come about, so nothing is proved."""
+    """A step's verdict. `ok` is None if the situation to be tested did not arise."""
 
     ok: bool | None
     sentence: str
@@ -26,14 +28,14 @@ class Check:
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """What a guest had done at a moment."""
+    """A guest's step count at one time."""
 
     at: float
     steps: int
 
 
 def judge(claims: Iterable[tuple[bool, str]], proved: str) -> Check:
-    """The first claim that does not hold is the verdict; else what is `proved`."""
+    """Return the first failed claim's message, or `success` if all claims are true."""
     for holds, trouble in claims:
         if not holds:
             return Check(False, trouble)
@@ -41,7 +43,7 @@ def judge(claims: Iterable[tuple[bool, str]], proved: str) -> Check:
 
 
 def restarts(events: Iterable[Row], vm: str) -> list[Row]:
-    """The events that tell of a start of `vm`."""
+    """Return the events that report a start of `vm`."""
     return [event for event in events if event["id"] == COMING_ONLINE and event["vm"] == vm]
 
 
@@ -49,14 +51,17 @@ def created(vm: Row, later: Row) -> Check:
     return judge(
         [
             (vm["state"] == "Online", f"{vm['name']} is {vm['state']}, not Online"),
-            (later["steps"] > vm["steps"], f"the guest of {vm['name']} does nothing"),
+            (later["steps"] > vm["steps"], f"the guest of {vm['name']} is making no progress"),
         ],
-        f"{vm['name']} is Online on {vm['node']}, and its guest works",
+        f"{vm['name']} is Online on {vm['node']}, and its guest is running",
     )
 
 
 def migrated(record: Row, vms: Sequence[Row], events: Sequence[Row]) -> Check:
-    """`vms`: the VM before the migration, after it and later; `events`: what happened meanwhile."""
+    """Check a live migration.
+
+    `vms` is the VM before it, just after it, and later. `events` is the log over that time.
+    """
     name, target = record["vm"], record["target"]
     before, after, later = vms
     steps = [vm["steps"] for vm in vms]
@@ -67,37 +72,37 @@ def migrated(record: Row, vms: Sequence[Row], events: Sequence[Row]) -> Check:
                 record["outcome"] == "completed",
                 f"the migration {record['outcome']}: {record['reason']}",
             ),
-            (record["verified"] is True, "the memory was not byte-identical at the switch"),
+            (record["verified"] is True, "memory was not byte-identical at switchover"),
             (
                 bool(rounds) and _looked_at_bytes(rounds[0]) >= before["memory_bytes"],
-                "round 0 did not see all pages",
+                "round 0 did not cover all pages",
             ),
-            (bool(record["blackout"]), "the record lacks the parts of the blackout"),
+            (bool(record["blackout"]), "the record has no blackout breakdown"),
             (
                 later["node"] == target and later["state"] == "Online",
                 f"{name} is {later['state']} on {later['node']}, not Online on {target}",
             ),
             (
                 after["epoch"] == before["epoch"] + 1 == later["epoch"],
-                f"the epoch went from {before['epoch']} to {later['epoch']} with one migration",
+                f"the epoch went from {before['epoch']} to {later['epoch']} in one migration",
             ),
             (
                 not restarts(events, name),
-                f"{name} was started anew, so its guest did not go on where it was",
+                f"{name} was restarted instead of resuming where it left off",
             ),
             (
                 all(one < other for one, other in pairwise(steps)),
-                f"the guest did not go on where it was: its steps were {steps}",
+                f"the guest did not resume where it left off: its step counts were {steps}",
             ),
         ],
-        f"memory byte-identical; the guest went on where it was ({steps[0]:,} steps before, "
-        f"{steps[1]:,} after) and stood for {format_ms(record['blackout_s'])} at "
+        f"memory byte-identical; the guest resumed where it left off ({steps[0]:,} steps before, "
+        f"{steps[1]:,} after); blackout {format_ms(record['blackout_s'])}, throughput "
         f"{format_rate(record['goodput_bytes_per_s'])}",
     )
 
 
 def two_at_once(records: Sequence[Row]) -> Check:
-    """Both completed, on nodes that they do not share, and for a while side by side."""
+    """Check that two migrations completed, on disjoint nodes, and overlapped in time."""
     one, other = records
     nodes = [node for record in records for node in (record["source"], record["target"])]
     ended = [record["ended_at"] for record in records]
@@ -108,16 +113,18 @@ def two_at_once(records: Sequence[Row]) -> Check:
         return Check(False, f"the pairs of nodes are not disjoint: {', '.join(nodes)}")
     together_s = min(ended) - max(record["asked_at"] for record in records)
     if together_s <= 0:
-        return Check(None, "one migration had ended before the other began")
+        return Check(None, "one migration ended before the other began")
     return Check(
-        True, f"{one['vm']} and {other['vm']} travelled side by side for {format_ms(together_s)}"
+        True, f"{one['vm']} and {other['vm']} migrated concurrently for {format_ms(together_s)}"
     )
 
 
 def refused(answer: Row | None, vm: str, before: Row, after: Row) -> Check:
-    """`answer`: status, code, message and record of the refusal; None: it was accepted."""
+    """Check a refusal. `answer` has its status, code, message and record; None means accepted."""
     if answer is None:
-        return Check(False, f"a migration of {vm} was accepted while its node took part in another")
+        return Check(
+            False, f"a migration of {vm} was accepted while its node was busy with another"
+        )
     record = answer.get("record") or {}
     return judge(
         [
@@ -128,15 +135,15 @@ def refused(answer: Row | None, vm: str, before: Row, after: Row) -> Check:
             (record.get("outcome") == "refused", "the refusal left no record"),
             (
                 (after["node"], after["epoch"]) == (before["node"], before["epoch"]),
-                f"{vm} was touched all the same",
+                f"{vm} changed node or epoch despite the refusal",
             ),
         ],
-        f"refused as it should be: {answer['message']}",
+        f"refused as expected: {answer['message']}",
     )
 
 
 def longest_stall_s(samples: Sequence[Sample]) -> float:
-    """The longest time in which a guest was not seen to do anything."""
+    """Return the longest time without observed guest progress."""
     if not samples:
         return 0.0
     moved_at, steps, longest = samples[0].at, samples[0].steps, 0.0
@@ -150,28 +157,31 @@ def longest_stall_s(samples: Sequence[Sample]) -> float:
 def target_killed(
     record: Row, step: str, samples: Sequence[Sample], vm: Row, events: Sequence[Row]
 ) -> Check:
-    """`step`: where the migration was when its target was killed; empty if it never got so far."""
+    """Check that the guest survived the loss of the target.
+
+    `step` is the migration step in which the target was killed; empty if it never was.
+    """
     name, source = record["vm"], record["source"]
     if step not in MID_COPY or record["outcome"] == "completed":
-        return Check(None, "the migration had ended before its target could be killed in mid-copy")
+        return Check(None, "the migration ended before its target could be killed during the copy")
     stall_s = longest_stall_s(samples)
     return judge(
         [
             (record["outcome"] == "failed", f"the outcome is {record['outcome']}, not failed"),
             (bool(record["reason"]), "the record does not say why it failed"),
-            (not record["blackout"], "the guest was stopped although it had nowhere to go"),
+            (not record["blackout"], "the guest was paused although the target was gone"),
             (
                 vm["node"] == source and vm["state"] == "Online",
                 f"{name} is {vm['state']} on {vm['node']}, not Online on {source}",
             ),
-            (not restarts(events, name), f"{name} was started anew"),
+            (not restarts(events, name), f"{name} was restarted"),
             (
                 len(samples) > 1 and samples[-1].steps > samples[0].steps,
-                f"the guest of {name} did nothing any more",
+                f"the guest of {name} stopped making progress",
             ),
-            (stall_s <= STALL_MAX_S, f"the guest of {name} stood for {stall_s:.1f} s"),
+            (stall_s <= STALL_MAX_S, f"the guest of {name} stalled for {stall_s:.1f} s"),
         ],
-        f"the guest never stopped on {source} ({samples[-1].steps - samples[0].steps:,} steps "
+        f"the guest kept running on {source} ({samples[-1].steps - samples[0].steps:,} steps "
         f"meanwhile): {record['reason']}",
     )
 
@@ -180,7 +190,7 @@ def rejoined(node: Row, had_quorum: bool) -> Check:
     return judge(
         [
             (node["state"] == "Up", f"{node['name']} is {node['state']}, not Up"),
-            (had_quorum, "the cluster lost its quorum meanwhile"),
+            (had_quorum, "the cluster lost quorum"),
         ],
         f"{node['name']} is Up again",
     )
@@ -194,8 +204,10 @@ def failed_over(
     events: Sequence[Row],
     bystander: Sequence[Row],
 ) -> Check:
-    """`lost`: the VMs as they were on the victim; `now` and `later`: how they are elsewhere;
-    `bystander`: a VM of another node, before and after.
+    """Check a failover.
+
+    `lost` is the VMs as they were on the killed node; `now` and `later` are the same VMs after
+    failover. `bystander` is a VM of another node, before and after.
     """
     claims = [
         (bool(lost), "there was no VM on the node that was killed"),
@@ -208,40 +220,48 @@ def failed_over(
                 after["state"] == "Online" and after["node"] != victim["name"],
                 f"{name} is {after['state']} on {after['node']}",
             ),
-            (len(starts) == 1, f"{name} was started {len(starts)} times"),
+            (len(starts) == 1, f"{name} was started {plural(len(starts), 'time')}"),
             (
                 all(
                     (event["node"], event["epoch"]) == (last["node"], last["epoch"])
                     for event in starts
                 ),
-                f"{name} runs where, or under an epoch with which, it was not started",
+                f"{name} is running on a different node or epoch than it was started with",
             ),
             (
                 before["epoch"] < after["epoch"] == last["epoch"],
                 f"the epochs of {name} were {before['epoch']}, {after['epoch']}, {last['epoch']}",
             ),
-            (last["steps"] > after["steps"], f"the guest of {name} does nothing"),
+            (last["steps"] > after["steps"], f"the guest of {name} is making no progress"),
         ]
     first, last = bystander
     claims += [
         (
             (first["node"], first["epoch"]) == (last["node"], last["epoch"]),
-            f"{first['name']}, on another node, was touched",
+            f"{first['name']}, on another node, was moved or restarted",
         ),
-        (last["steps"] > first["steps"], f"the guest of {first['name']}, elsewhere, stood still"),
+        (
+            last["steps"] > first["steps"],
+            f"the guest of {first['name']}, on another node, made no progress",
+        ),
     ]
-    places = ", ".join(f"{vm['name']} on {vm['node']} under epoch {vm['epoch']}" for vm in now)
-    return judge(claims, f"started once each: {places}")
+    places = ", ".join(f"{vm['name']} on {vm['node']} at epoch {vm['epoch']}" for vm in now)
+    return judge(claims, f"each VM restarted exactly once: {places}")
 
 
 def ended(still_running: Sequence[int], folder_is_left: bool) -> Check:
     pids = ", ".join(map(str, still_running))
     return judge(
-        [(not still_running, f"still running: pid {pids}"), (not folder_is_left, "files are left")],
-        "every process has ended, and nothing is left",
+        [
+            (not still_running, f"still running: pid {pids}"),
+            (not folder_is_left, "the state folder remains"),
+        ],
+        "all processes have exited and all files are removed",
     )
 
 
 def _looked_at_bytes(record: Row) -> int:
-    """Of a round: pages that travelled, and those that were left since they were written again."""
+    """Return the bytes that a round covered: pages sent, plus pages deferred because they were
+    dirtied again.
+    """
     return int(record["pages"] + record["left_pages"]) * PAGE_BYTES

@@ -1,4 +1,4 @@
-"""The demonstration: a cluster that lives, migrates, refuses, survives and recovers, in a minute.
+"""The demo's steps: a cluster migrates VMs, refuses a migration, and recovers from two failures.
 
 ```text
             node1    node2    node3    node4
@@ -34,12 +34,13 @@ from lab.home import Home, LabRecord
 from lab.process.interrupts import uninterrupted
 from lab.process.procfs import runs
 from lab.topology.topology import Topology, builtin
+from protocol.names import Step as MigrationStep
 
 PLAY_WITHIN_S = 80.0
-"""The rest of the 90 s is for ending what was started."""
+"""The demo's budget is 90 s; the rest is reserved for shutdown."""
 
 MID_COPY_S = 0.05
-"""So long after the first sight of the copying the first pages are certainly on their way."""
+"""This long after copying is first observed, the first pages are certainly in flight."""
 
 SETTLE_S = 1.0
 
@@ -47,7 +48,7 @@ Step = Callable[["Demo"], Awaitable[tuple[Check, Data]]]
 
 
 class Demo:
-    """One run. Each step leaves the cluster as the next one needs it."""
+    """One run of the demo. Each step leaves the cluster in the state that the next one needs."""
 
     def __init__(self, scene: Scene, topology: Topology, results: list[Result]) -> None:
         self.scene, self.topology, self.results = scene, topology, results
@@ -89,7 +90,7 @@ class Demo:
         return checks.two_at_once(records), {"records": records}
 
     async def busy(self) -> tuple[Check, Data]:
-        assert self.refusal is not None, "it was asked for while the two were on their way"
+        assert self.refusal is not None, "the previous step requests the third migration"
         return self.refusal
 
     async def target_killed(self) -> tuple[Check, Data]:
@@ -99,17 +100,17 @@ class Demo:
         scene.samples.clear()
         await scene.sample("sql01")
 
-        async def look(rows: Sequence[Data]) -> None:
+        async def on_poll(rows: Sequence[Data]) -> None:
             nonlocal killed_in
             if not killed_in and step_of(rows[0]) in MID_COPY:
                 await asyncio.sleep(MID_COPY_S)
                 await kill_node(scene.lab, "node2")
                 killed_in = step_of(rows[0])
-                scene.report.note(f"node2 was killed in {killed_in}")
+                scene.report.note(f"node2 was killed while {MigrationStep(killed_in).description}")
             await scene.sample("sql01")
 
         attempt = await scene.migrate("sql01", "node2")
-        (record,) = await scene.watched(attempt, look=look)
+        (record,) = await scene.watched(attempt, on_poll=on_poll)
         steps = max(sample.steps for sample in scene.samples)
         vm = await scene.working("sql01", steps)
         scene.samples.append(checks.Sample(time.monotonic(), vm["steps"]))
@@ -119,7 +120,7 @@ class Demo:
         return check, {**facts, "longest_stall_s": checks.longest_stall_s(scene.samples)}
 
     async def rejoin(self) -> tuple[Check, Data]:
-        """A node that comes back promises nothing before its earlier promises have run out."""
+        """Restart node2 and wait out its earlier lease grants; until then it grants no new ones."""
         scene = self.scene
         scene.lab = await restart_node(scene.lab, "node2")
         promises_from = time.monotonic() + self.topology.clocks.outlast_s + SETTLE_S
@@ -136,7 +137,7 @@ class Demo:
         bystander = await scene.vm("sql01")
         began = time.monotonic()
         await kill_node(scene.lab, "node4")
-        scene.report.note("node4 was killed; its VMs wait until its lease has certainly ended")
+        scene.report.note("node4 was killed; its VMs restart once its lease has certainly expired")
         now = [await scene.working(vm["name"], off="node4") for vm in lost]
         failover_s = time.monotonic() - began
         victim = await scene.until_node("node4", "Down")
@@ -149,18 +150,18 @@ class Demo:
 
 
 STEPS: tuple[tuple[str, str, Step], ...] = (
-    ("create", "A VM with real data and a guest that writes", Demo.create),
-    ("migrate", "Live migration from node1 to node2", Demo.migrate),
-    ("two-at-once", "Two migrations at once, on disjoint pairs of nodes", Demo.two_at_once),
-    ("refused", "A third that would have touched a busy node", Demo.busy),
-    ("target-killed", "A migration whose target is killed in mid-copy", Demo.target_killed),
-    ("rejoined", "The killed node comes back", Demo.rejoin),
-    ("node-killed", "A node with two VMs is killed", Demo.node_killed),
+    ("create", "Create a VM with real data and a guest that writes to memory", Demo.create),
+    ("migrate", "Live-migrate it from node1 to node2", Demo.migrate),
+    ("two-at-once", "Run two migrations at once, on separate pairs of nodes", Demo.two_at_once),
+    ("refused", "Request a third migration that involves a busy node", Demo.busy),
+    ("target-killed", "Kill the target of a migration during the copy", Demo.target_killed),
+    ("rejoined", "Restart the killed node", Demo.rejoin),
+    ("node-killed", "Kill a node that runs two VMs", Demo.node_killed),
 )
 
 
 async def play_steps(demo: Demo) -> None:
-    """One step after the other, up to the first that does not show what it should."""
+    """Run the steps in order, stopping at the first that does not pass."""
     loop = asyncio.get_running_loop()
     give_up_at = loop.time() + PLAY_WITHIN_S
     for number, (name, title, step) in enumerate(STEPS, start=1):
@@ -171,7 +172,7 @@ async def play_steps(demo: Demo) -> None:
             async with asyncio.timeout_at(give_up_at):
                 check, facts = await step(demo)
         except TimeoutError:
-            check = Check(False, f"the demonstration took more than {PLAY_WITHIN_S:g} s")
+            check = Check(False, f"the demo took more than {PLAY_WITHIN_S:g} s")
         except (ShellError, LabError) as exc:
             check = Check(False, str(exc))
         demo.results.append(Result(name, check, time.monotonic() - began, facts))
@@ -181,7 +182,7 @@ async def play_steps(demo: Demo) -> None:
 
 
 async def live(topology: Topology, place: Home, report: Report, *, keep: bool) -> tuple[int, Data]:
-    """Bring the lab up, play, and bring it down whatever comes."""
+    """Start the lab, run the steps, and stop the lab even on error, unless `keep` applies."""
     began = time.monotonic()
     lab = await bring_up(topology, place, "loopback", report.note)
     results: list[Result] = []
@@ -199,16 +200,18 @@ async def live(topology: Topology, place: Home, report: Report, *, keep: bool) -
     seconds = time.monotonic() - began
     code = exit_code(results, len(STEPS) + (0 if keep else 1))
     if keep:
-        report.note(f"{lab.name} runs on at {lab.api}: hvlab down --name {lab.name} ends it")
+        report.note(
+            f"{lab.name} is still running at {lab.api}; stop it with hvlab down --name {lab.name}"
+        )
     report.end(code, seconds, str(place.failed_logs(lab.name)) if code and not keep else "")
     return code, as_data(lab.name, results, code, seconds)
 
 
 async def end(lab: LabRecord, report: Report, results: list[Result]) -> None:
-    """End every process of the lab, and see that it has gone."""
+    """Stop the lab and check that nothing remains."""
     began = time.monotonic()
-    report.title(len(STEPS) + 1, "The lab is brought down")
-    lab = Home.of(lab).lab(lab.name)  # with the lives that began since
+    report.title(len(STEPS) + 1, "Stop the lab")
+    lab = Home.of(lab).lab(lab.name)  # reload, to include restarted processes
     processes = lab.processes
     await stop_lab(lab)
     left = [process.pid for process in processes if runs(process)]
@@ -218,12 +221,12 @@ async def end(lab: LabRecord, report: Report, results: list[Result]) -> None:
 
 
 def play(*, keep: bool, as_json: bool) -> int:
-    """Play the demonstration in a lab of its own; the exit code."""
+    """Run the demo in a dedicated lab and return the exit code."""
     report = Report(rich.console.Console(), silent=as_json)
     topology = builtin("demo").called(f"demo-{os.getpid()}")
     code, data = run(ending_in_order(live(topology, home(), report, keep=keep)))
     if as_json:
         print_data(data)
     elif code:
-        typer.echo("hvlab demo --json tells what was measured.", err=True)
+        typer.echo("Run hvlab demo --json to see the measurements.", err=True)
     return int(code)

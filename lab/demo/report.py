@@ -1,4 +1,4 @@
-"""What the demonstration says while it goes on, and what it hands to scripts."""
+"""The demo's terminal output and its JSON result."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -16,7 +16,7 @@ SIGNS = {True: "[green]✓[/]", False: "[red]✗[/]", None: "[yellow]?[/]"}
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """A step of the demonstration, its verdict and the facts behind it."""
+    """One step's verdict and the observations behind it."""
 
     name: str
     check: Check
@@ -34,7 +34,7 @@ class Result:
 
 
 def exit_code(results: Sequence[Result], wanted: int) -> int:
-    """Done only if every step that should be shown was shown."""
+    """Return the exit code: success only if all `expected` steps ran and passed."""
     verdicts = [result.check.ok for result in results]
     if False in verdicts:
         return FAILED
@@ -53,7 +53,7 @@ def as_data(lab: str, results: Sequence[Result], code: int, seconds: float) -> d
 
 
 class Report:
-    """Speaks to a person; for a script it is silent until the end."""
+    """Prints the demo's progress, unless `silent`."""
 
     def __init__(self, console: rich.console.Console, *, silent: bool) -> None:
         self.console, self.silent = console, silent
@@ -67,7 +67,7 @@ class Report:
             self.console.print(f"   {line}", markup=False, highlight=False, soft_wrap=True)
 
     def record(self, record: dict[str, Any]) -> None:
-        """The rounds, the blackout in parts, throughput and verdict of a migration."""
+        """Print a migration's rounds, blackout, throughput and verification result."""
         if self.silent:
             return
         for part in tables.record(record):
@@ -85,11 +85,11 @@ class Report:
         if self.silent:
             return
         words = {
-            DONE: "Every step did what it should",
-            FAILED: "A step did not do what it should",
-            INCONCLUSIVE: "A step could not be shown",
+            DONE: "All steps passed",
+            FAILED: "A step failed",
+            INCONCLUSIVE: "A step was inconclusive",
         }
         more = f" (logs: {logs})" if logs else ""
         self.console.print(
-            f"\n{words[code]}, in {seconds:.0f} s{more}.", highlight=False, soft_wrap=True
+            f"\n{words[code]} after {seconds:.0f} s{more}.", highlight=False, soft_wrap=True
         )

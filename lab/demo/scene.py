@@ -1,4 +1,4 @@
-"""The stage of the demonstration: one lab, its API, and looks at it."""
+"""Drives and observes the demo's lab through its API."""
 
 import asyncio
 import time
@@ -14,6 +14,7 @@ from lab.demo.report import Report
 from lab.deploy.form_cluster import state_of_node
 from lab.errors import LabError
 from lab.home import LabRecord
+from lab.polling import until
 
 Data = dict[str, Any]
 Look = Callable[[Sequence[Data]], Awaitable[None]]
@@ -24,12 +25,12 @@ PAGE_EVENTS = 500
 
 
 async def nothing(rows: Sequence[Data]) -> None:
-    """Look at nothing in particular."""
+    """Do nothing. The default `on_poll` callback."""
 
 
 @dataclass
 class Scene:
-    """A running lab. What waits here waits for `patience_s` and then raises LabError."""
+    """A running lab. Waits for a VM or node raise LabError after `timeout_s`."""
 
     lab: LabRecord
     api: Client
@@ -48,8 +49,8 @@ class Scene:
     async def create(
         self, name: str, memory: str, node: str, workload: str, fill: str = "random"
     ) -> Data:
-        """The VM, Online and with a guest that has begun to work."""
-        self.report.note(f"{name}: {memory} on {node}, filled with {fill}, guest {workload}")
+        """Create a VM and wait until it is Online and its guest has made progress."""
+        self.report.note(f"{name}: {memory} on {node}, fill {fill}, workload {workload}")
         body = {
             "name": name,
             "memory": memory,
@@ -62,37 +63,33 @@ class Scene:
         return await self.working(name)
 
     async def working(self, name: str, steps: int = 0, *, off: str = "") -> Data:
-        """The VM once it is Online, not on node `off`, and its guest has done more than `steps`."""
+        """Wait until the VM is Online on a node other than `not_on` and has done more than `steps`
+        steps.
+        """
 
-        async def look() -> Data | None:
+        async def probe() -> Data | None:
             row = await self.vm(name)
             if row["state"] == "Failed":
                 raise LabError(f"{name} is Failed: {row.get('reason') or 'see its events'}")
             good = row["state"] == "Online" and row["steps"] > steps and row["node"] != off
             return row if good else None
 
-        return await self.until(f"{name} did not get to work", look)
-
-    async def until(self, trouble: str, look: Callable[[], Awaitable[Data | None]]) -> Data:
-        give_up_at = time.monotonic() + self.timeout_s
-        while (found := await look()) is None:
-            if time.monotonic() >= give_up_at:
-                raise LabError(f"{trouble} within {self.timeout_s:g} s")
-            await asyncio.sleep(LOOK_EVERY_S)
-        return found
+        return await until(
+            f"{name} did not come online and make progress", probe, self.timeout_s, LOOK_EVERY_S
+        )
 
     async def until_node(self, node: str, state: str) -> Data:
-        async def look() -> Data | None:
+        async def probe() -> Data | None:
             return await self.node(node) if await state_of_node(self.api, node) == state else None
 
-        return await self.until(f"{node} was not {state}", look)
+        return await until(f"{node} did not become {state}", probe, self.timeout_s, LOOK_EVERY_S)
 
     async def migrate(self, vm: str, to: str, verify: str = "off") -> int:
         begun = await self.api.post(f"/vms/{vm}/migrate", {"to": to, "verify": verify})
         return int(begun["attempt"])
 
     async def refusal(self, vm: str, to: str) -> Data | None:
-        """How a migration of `vm` is refused; None if it is not."""
+        """Request a migration and return the refusal, or None if it was accepted."""
         try:
             await self.migrate(vm, to)
         except Declined as exc:
@@ -100,19 +97,22 @@ class Scene:
             return {**answer, "record": exc.body.get("record")}
         return None
 
-    async def watched(self, *attempts: int, look: Look = nothing) -> list[Data]:
-        """The records of these attempts once all are complete; `look` sees how they go."""
+    async def watched(self, *attempts: int, on_poll: Look = nothing) -> list[Data]:
+        """Show these attempts' progress and return their final records.
+
+        `on_poll` sees every poll.
+        """
         with Bars(self.report.console, silent=self.report.silent) as bars:
             while True:
                 rows = [await self.api.get(f"/attempts/{attempt}") for attempt in attempts]
                 bars.update(rows)
-                await look(rows)
+                await on_poll(rows)
                 if all(ended(row) for row in rows):
                     return rows
                 await asyncio.sleep(LOOK_EVERY_S)
 
     async def sample(self, vm: str) -> None:
-        """Note what the guest has done, a few times a second."""
+        """Record the guest's step count, at most every SAMPLE_EVERY_S."""
         now = time.monotonic()
         if not self.samples or now >= self.samples[-1].at + SAMPLE_EVERY_S:
             self.samples.append(Sample(now, (await self.vm(vm))["steps"]))

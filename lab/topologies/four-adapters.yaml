@@ -1,5 +1,5 @@
-# The four adapters of the live migration guide in each node: one to manage it by, one of a gigabit
-# for live migration, one of a gigabit for CSV and heartbeats, one where clients find the VMs.
+# Four nodes with four gigabit adapters each, and a SAN. As in the live migration guide, the
+# adapters carry management, live migration, CSV with heartbeats, and client traffic to the VMs.
 name: four-adapters
 networks:
   management: {subnet: 10.0.1.0/24, gateway: true, role: Cluster, rate: 1Gbit/s}

@@ -1,5 +1,5 @@
-# Four nodes with a gigabit to each other, one 10 Gbit/s network for live migration, and a switch
-# that two of them have: a VM on it moves between these two only.
+# Four nodes on gigabit networks, with 10 Gbit/s for live migration. Only two nodes have the dmz
+# switch, so a VM on that switch can move only between those two.
 name: four-nodes
 networks:
   management: {subnet: 10.0.1.0/24, gateway: true, rate: 1Gbit/s}

@@ -1,5 +1,5 @@
-# Everything on one gigabit: what nobody recommends, made bearable by classes of traffic. Heartbeats
-# go first and have their own rate in any case, migrations take what the others leave.
+# All traffic on one gigabit network, shared by traffic classes. A single network is not
+# recommended; here heartbeats have top priority and a guaranteed rate, and migrations use the rest.
 name: one-wire
 networks:
   lan:

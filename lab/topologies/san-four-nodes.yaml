@@ -1,5 +1,5 @@
-# The demo's four nodes with a SAN: two storage networks, so that every node has two paths to each
-# disk, and four LUNs: two are shared volumes as soon as the lab is up, and one is the witness.
+# The demo's four nodes with a SAN and two shared volumes. Two storage networks give every node two
+# paths to each disk. Of the four LUNs, two become volumes at startup and one is the witness.
 name: san-four-nodes
 networks:
   management: {subnet: 10.0.1.0/24, gateway: true}

@@ -1,5 +1,5 @@
-# Two nodes with shared disks: the witness, one for a volume and one that is free, with two paths to
-# each on storage networks of their own.
+# Two nodes with a SAN: a disk witness, a shared volume and a spare disk. Two dedicated storage
+# networks give each node two paths to each disk.
 name: san-two-nodes
 networks:
   management: {subnet: 10.0.1.0/24, gateway: true}

@@ -1,4 +1,4 @@
-# As many nodes as a cluster of 2008 R2 could have.
+# The largest cluster that Windows Server 2008 R2 supports.
 name: sixteen-nodes
 networks:
   management: {subnet: 10.0.1.0/24, gateway: true}

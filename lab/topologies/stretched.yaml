@@ -1,5 +1,5 @@
-# A cluster over two sites with a WAN between them: 5 ms there, 5 ms back, 1 Gbit/s for everything.
-# The witness and the coordinator stand at neither, so that the site that is left has a majority.
+# Two sites joined by a 1 Gbit/s WAN with 5 ms of delay each way. The witness and the coordinator
+# are at neither site, so the surviving site keeps a majority.
 name: stretched
 timing: {delay: 1000ms, threshold: 5}
 networks:

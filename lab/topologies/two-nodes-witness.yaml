@@ -1,4 +1,4 @@
-# Two nodes and a file share witness: three votes, so that either node may be lost.
+# Two nodes and a file share witness, so that either node can fail. Together they have three votes.
 name: two-nodes-witness
 networks:
   management: {subnet: 10.0.1.0/24, gateway: true}

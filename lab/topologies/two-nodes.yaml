@@ -1,5 +1,5 @@
-# The smallest cluster that can migrate: two nodes, one network for everything.
-# Two votes need both nodes: when one is down, the other one's guests end with its lease.
+# The smallest cluster that can migrate: two nodes on one network. Quorum needs both votes, so when
+# one node is down, the other's guests stop once its lease expires.
 name: two-nodes
 networks:
   management: {subnet: 10.0.1.0/24, gateway: true}

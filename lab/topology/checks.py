@@ -1,4 +1,4 @@
-"""What no single value of a topology shows: whether its parts fit each other."""
+"""Cross-field validation of a topology."""
 
 import itertools
 from collections.abc import Callable, Collection, Iterator, Mapping
@@ -10,7 +10,7 @@ from lab.topology.parts import COORDINATORS_MAX, WITNESS_OF, why_no_property
 from lab.topology.san import check_san
 from lab.topology.wires import check_paths, check_switches, check_wires
 from protocol.names import PAGE_BYTES
-from protocol.units import exact_size
+from protocol.units import exact_size, plural
 
 if TYPE_CHECKING:
     from lab.topology.topology import Topology
@@ -18,16 +18,16 @@ if TYPE_CHECKING:
 NODES_MAX = 64
 NETWORKS_MAX = 16
 RESERVED = ("coordinator", "san", "relay", "witness", "all")
-"""Words that commands understand on their own, so that no node, network or VM may be called so."""
+"""Names that have a special meaning in commands, so no node, network or VM may use them."""
 
 ETCD_MEMBERS = ("e1", "e2", "e3")
-"""The processes of a lab's etcd: three, so that one may be lost."""
+"""A lab's etcd has three members, so that it survives the loss of one."""
 
 Problem = tuple[Place, str]
 
 
 def check(topology: "Topology") -> Iterator[Problem]:
-    """Everything that does not fit, each with its place and one sentence."""
+    """Yield the location and message of each problem that the first failing check finds."""
     checks: tuple[Callable[[Topology], Iterator[Problem]], ...] = (
         _counts,
         _names,
@@ -48,25 +48,27 @@ def check(topology: "Topology") -> Iterator[Problem]:
     for part in checks:
         found = list(part(topology))
         yield from found
-        if found:  # what comes later would only repeat it in other words
+        if found:  # later checks would only report consequences
             return
 
 
 def check_machine(topology: "Topology", memory_bytes: int) -> str | None:
-    """Why a machine with `memory_bytes` of memory cannot hold the lab; None if it can.
+    """Return why the lab does not fit a machine with `memory_bytes` of memory, or None.
 
-    Nodes may have more together than the machine, since their memory is only taken by VMs.
+    The nodes' total may exceed the machine's memory, because only VMs use it.
     """
     has = f"but this machine has {memory_bytes // 2**20}MiB"
     for name, vm in topology.vms.items():
         if vm.memory > memory_bytes:
-            return f"VM {name!r} wants {exact_size(vm.memory)}, {has}: make the VM smaller"
+            return f"VM {name!r} needs {exact_size(vm.memory)}, {has}: make the VM smaller"
     together = sum(vm.memory for vm in topology.vms.values())
     if together > memory_bytes:
-        return f"the VMs want {exact_size(together)} together, {has}: make them smaller or fewer"
+        return f"the VMs need {exact_size(together)} in total, {has}: use fewer or smaller VMs"
     for name, node in topology.nodes.items():
         if node.memory > memory_bytes:
-            return f"node {name!r} wants {exact_size(node.memory)}, {has}: give the node less"
+            return (
+                f"node {name!r} needs {exact_size(node.memory)}, {has}: give the node less memory"
+            )
     return None
 
 
@@ -76,14 +78,14 @@ def _counts(topology: "Topology") -> Iterator[Problem]:
         ("nodes", len(topology.nodes), NODES_MAX),
     ):
         if not 1 <= count <= most:
-            yield (key,), f"there are {count} {key}: a lab has 1 to {most}"
+            yield (key,), f"there are {count} {key}: a lab needs 1 to {most}"
 
 
 def _names(topology: "Topology") -> Iterator[Problem]:
-    """Commands take a node, a network or a VM in the same place, so each name means one thing."""
+    """Names must be unique across kinds, because commands accept several kinds in one argument."""
     owners: dict[str, str] = {}
     if topology.store == "etcd":
-        owners = dict.fromkeys(ETCD_MEMBERS, "members of etcd")
+        owners = dict.fromkeys(ETCD_MEMBERS, "etcd members")
     for key, group in (
         ("coordinators", topology.coordinators),
         ("networks", topology.networks),
@@ -93,7 +95,7 @@ def _names(topology: "Topology") -> Iterator[Problem]:
     ):
         for name in group:
             if name in RESERVED:
-                yield (key, name), f"{name!r} means something of its own: choose another name"
+                yield (key, name), f"{name!r} is a reserved name: choose another"
             elif name in owners:
                 yield (
                     (key, name),
@@ -116,14 +118,14 @@ def _nics(topology: "Topology") -> Iterator[Problem]:
         if networks is None:
             continue
         if not networks:
-            yield place, f"{who} has no NIC: name at least one network, or leave the key out"
+            yield place, f"{who} has no NIC: list at least one network, or omit the key"
         for index, network in enumerate(networks):
             at = network if isinstance(networks, Mapping) else index
             if network not in topology.networks:
                 hint = did_you_mean(network, topology.networks)
-                yield (*place, at), f"{who} names the unknown network {network!r}: {hint}"
+                yield (*place, at), f"{who} refers to unknown network {network!r}: {hint}"
             elif network in list(networks)[:index]:
-                yield (*place, at), f"{who} names network {network!r} twice: name it once"
+                yield (*place, at), f"{who} lists network {network!r} twice: remove one"
 
 
 def _unused(topology: "Topology") -> Iterator[Problem]:
@@ -131,7 +133,7 @@ def _unused(topology: "Topology") -> Iterator[Problem]:
         if not any(name in topology.networks_of(node) for node in topology.nodes):
             yield (
                 ("networks", name),
-                f"network {name!r} has no NICs: give it to a node, or leave it out",
+                f"network {name!r} has no NICs: attach a node to it, or remove it",
             )
 
 
@@ -143,7 +145,7 @@ def _subnets(topology: "Topology") -> Iterator[Problem]:
         elif one.subnet.overlaps(other.subnet):
             yield (
                 place,
-                f"{other.subnet} overlaps {one.subnet} of {first!r}: choose one apart from it",
+                f"{other.subnet} overlaps {one.subnet} of {first!r}: choose a disjoint subnet",
             )
     for name, network in topology.networks.items():
         members = sum(name in topology.networks_of(node) for node in topology.nodes)
@@ -155,13 +157,13 @@ def _subnets(topology: "Topology") -> Iterator[Problem]:
         if hosts < members:
             yield (
                 ("networks", name, "subnet"),
-                f"{network.subnet} has room for {max(hosts, 0)} hosts, but {members} are on it: "
-                "choose a bigger subnet",
+                f"{network.subnet} has room for {plural(max(hosts, 0), 'host')}, but needs "
+                f"{members}: choose a larger subnet",
             )
 
 
 def _control(topology: "Topology") -> Iterator[Problem]:
-    """An agent reaches the coordinator on a cluster network that both are on."""
+    """Every node must share a cluster network with every coordinator."""
     for one in topology.all_coordinators:
         who = f"coordinator {one!r}" if topology.coordinators else "the coordinator"
         reached = topology.networks_of_coordinator(one)
@@ -178,22 +180,26 @@ def _control(topology: "Topology") -> Iterator[Problem]:
 def _store(topology: "Topology") -> Iterator[Problem]:
     count = len(topology.coordinators)
     if count > COORDINATORS_MAX:
-        yield ("coordinators",), f"there are {count} coordinators: 1 to {COORDINATORS_MAX} may be"
+        yield (
+            ("coordinators",),
+            f"there are {count} coordinators: a lab needs 1 to {COORDINATORS_MAX}",
+        )
     if count and topology.coordinator.networks is not None:
-        yield ("coordinator",), "coordinator and coordinators exclude each other: keep one of them"
+        yield ("coordinator",), "coordinator and coordinators are mutually exclusive: remove one"
     if count > 1 and topology.store == "sqlite":
         yield (
             ("coordinators",),
-            f"{count} coordinators cannot share a file: add store: etcd, or have one coordinator",
+            f"{count} coordinators cannot share a SQLite store: add store: etcd, or use one "
+            "coordinator",
         )
 
 
 def _quorum(topology: "Topology") -> Iterator[Problem]:
-    """A mode and its witness belong together."""
+    """The witness must match the quorum mode."""
     mode, witness = topology.quorum.mode, topology.quorum.witness
     place: Place = ("quorum", "witness")
     if witness is not None and (witness.disk is None) is (witness.share is None):
-        yield place, "quorum.witness is one disk or one share: write disk: NAME, or share: NAME"
+        yield place, "quorum.witness needs exactly one of disk: NAME and share: NAME"
         return
     kind = None if witness is None else "share" if witness.disk is None else "disk"
     if mode is None:
@@ -202,9 +208,9 @@ def _quorum(topology: "Topology") -> Iterator[Problem]:
     if needed is not None and kind is None:
         yield ("quorum", "mode"), f"{mode} needs a witness: add witness: {{{needed}: NAME}}"
     elif needed is None and kind is not None:
-        yield place, f"{mode} has no witness: leave it out, or choose a mode with a {kind}"
+        yield place, f"{mode} takes no witness: remove it, or choose a mode with a {kind} witness"
     elif needed != kind:
-        yield place, f"{mode} needs a {needed} as its witness, not a {kind}: write {needed}: NAME"
+        yield place, f"{mode} needs a {needed} witness, not a {kind}: use {needed}: NAME"
 
 
 def _properties(topology: "Topology") -> Iterator[Problem]:
@@ -213,7 +219,7 @@ def _properties(topology: "Topology") -> Iterator[Problem]:
             yield ("properties", name), why
     for name, key in (("SameSubnetDelay", "delay"), ("SameSubnetThreshold", "threshold")):
         if name in topology.properties and key in topology.timing.model_fields_set:
-            yield ("properties", name), f"{name} is timing.{key}: say it in one of both places"
+            yield ("properties", name), f"{name} and timing.{key} are the same setting: remove one"
 
 
 def _vms(topology: "Topology") -> Iterator[Problem]:
@@ -224,8 +230,8 @@ def _vms(topology: "Topology") -> Iterator[Problem]:
         if vm.memory > largest:
             yield (
                 (*place, "memory"),
-                f"VM {name!r} wants {size}, but the largest node has {exact_size(largest)}: "
-                "make the VM smaller or a node larger",
+                f"VM {name!r} needs {size}, but the largest node has {exact_size(largest)}: make "
+                "the VM smaller or a node larger",
             )
         elif vm.node is not None and vm.node in placed:
             placed[vm.node] += vm.memory
@@ -233,15 +239,16 @@ def _vms(topology: "Topology") -> Iterator[Problem]:
             if placed[vm.node] > has:
                 yield (
                     (*place, "memory"),
-                    f"the VMs of node {vm.node!r} want {exact_size(placed[vm.node])} with "
-                    f"{name!r}, but it has {exact_size(has)}: move one or make the node larger",
+                    f"the VMs of node {vm.node!r}, including {name!r}, need "
+                    f"{exact_size(placed[vm.node])}, but it has {exact_size(has)}: move a VM or "
+                    "make the node larger",
                 )
         if vm.node is not None and vm.node not in placed:
             hint = did_you_mean(vm.node, topology.nodes)
-            yield (*place, "node"), f"VM {name!r} names the unknown node {vm.node!r}: {hint}"
+            yield (*place, "node"), f"VM {name!r} refers to unknown node {vm.node!r}: {hint}"
         if vm.guest.set_bytes > vm.memory - PAGE_BYTES:
             yield (
                 (*place, "workload"),
-                f"the working set of VM {name!r} does not fit {size} beside the guest's own page: "
-                "choose a smaller set",
+                f"the working set of VM {name!r} does not fit in {size}, of which the guest "
+                "reserves one page: choose a smaller set",
             )

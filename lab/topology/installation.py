@@ -1,4 +1,4 @@
-"""How the topology says that a node is set up, and whether the rest of the file fits that."""
+"""A node's edition and installed features in a topology, and their validation."""
 
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Annotated
@@ -18,13 +18,15 @@ WAYS = [way.value for way in Management]
 
 def _edition(name: object) -> object:
     if name not in EDITIONS:
-        raise ValueError(f"{name!r} is no edition: {did_you_mean(str(name), EDITIONS)}")
+        raise ValueError(f"unknown edition {name!r}: {did_you_mean(str(name), EDITIONS)}")
     return name
 
 
 def _way(name: object) -> object:
     if name not in WAYS:
-        raise ValueError(f"{name!r} is no way to manage a node: {did_you_mean(str(name), WAYS)}")
+        raise ValueError(
+            f"unknown remote management method {name!r}: {did_you_mean(str(name), WAYS)}"
+        )
     return name
 
 
@@ -33,17 +35,20 @@ WayName = Annotated[str, BeforeValidator(_way), WithJsonSchema({"enum": WAYS})]
 
 
 class Installed(Part):
-    """What a node is before it is of any cluster."""
+    """A node's operating system configuration, independent of any cluster."""
 
     edition: EditionName = Field(
-        default=READY.edition.value, description="Of Windows 2008 R2, with or without Server Core."
+        default=READY.edition.value,
+        description="Windows Server 2008 R2 edition, full or Server Core.",
     )
     failover_clustering: bool | None = Field(
         default=None,
-        description="Whether the feature is installed; left out: wherever the edition has it.",
+        description="Whether the Failover Clustering feature is installed. Default: yes, if the "
+        "edition has it.",
     )
     remote_management: tuple[WayName, ...] | None = Field(
-        default=None, description="The ways that are on from the start; left out: all of them."
+        default=None,
+        description="Remote management methods that are enabled initially. Default: all.",
     )
 
     @property
@@ -59,11 +64,11 @@ class Installed(Part):
 
 
 BARE = {"failover_clustering": False, "remote_management": ()}
-"""As a node is when its system was just installed."""
+"""The settings of a freshly installed node."""
 
 
 def agent_options(installation: Installation) -> tuple[str, ...]:
-    """What its agent is told of that; nothing where it is as usual."""
+    """Return the agent's command-line options for this installation, omitting defaults."""
     words: tuple[str, ...] = ()
     if installation.edition is not READY.edition:
         words += ("--edition", installation.edition.value)
@@ -75,24 +80,24 @@ def agent_options(installation: Installation) -> tuple[str, ...]:
 
 
 def check_installations(topology: "Topology") -> Iterator[tuple[Place, str]]:
-    """No edition has what it lacks, and VMs run where a cluster is."""
+    """Check that each edition supports its features, and that VMs are on cluster members."""
     for name, node in topology.nodes.items():
         if node.failover_clustering and not Edition(node.edition).can_cluster:
             yield (
                 ("nodes", name, "failover_clustering"),
-                f"{node.edition} has no Failover Clustering feature: choose Enterprise, Datacenter"
-                " or Hyper-V Server, or leave it out",
+                f"{node.edition} has no Failover Clustering feature: choose Enterprise, "
+                "Datacenter or Hyper-V Server, or omit failover_clustering",
             )
     for name, vm in topology.vms.items():
         if vm.node in topology.nodes and vm.node not in topology.members:
             yield (
                 ("vms", name, "node"),
-                f"node {vm.node!r} of VM {name!r} will be of no cluster: install its Failover"
-                " Clustering feature, or choose another node",
+                f"node {vm.node!r} of VM {name!r} will not be a cluster member: install its "
+                "Failover Clustering feature, or choose another node",
             )
     if topology.vms and not topology.members:
         yield (
             ("vms",),
-            "no cluster is formed that could run VMs: let a node have the Failover Clustering"
-            " feature, or leave them out",
+            "there is no cluster to run the VMs: install the Failover Clustering feature on a "
+            "node, or remove the VMs",
         )

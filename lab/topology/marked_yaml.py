@@ -1,4 +1,4 @@
-"""YAML that knows its lines: a document as data, and the line of each key and item."""
+"""Loads YAML and records the line number of each key and list item, for error messages."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -10,7 +10,7 @@ from lab.errors import TopologyError
 from protocol.suggestions import nearest
 
 Place = tuple[str | int, ...]
-"""Where in a document: keys and indexes from the top, such as ("nodes", "node1", "memory")."""
+"""A path into a document, such as ("nodes", "node1", "memory")."""
 
 FILE_CHARS_MAX = 1_000_000
 PLACES_MAX = 20_000
@@ -20,14 +20,14 @@ _KEY_TAGS = ("tag:yaml.org,2002:str", "tag:yaml.org,2002:merge")
 
 @dataclass(frozen=True, slots=True)
 class MarkedYaml:
-    """A document as plain data; `lines` counts from 1 and knows every key and item."""
+    """A document as plain data. `lines` has the 1-based line of every key and list item."""
 
     source: str
     data: Any
     lines: dict[Place, int]
 
     def line(self, place: Place) -> int:
-        """The line of `place`, or of the nearest thing around it that the document has."""
+        """Return the line of `place`, or of its nearest ancestor that exists."""
         while place not in self.lines and place:
             place = place[:-1]
         return self.lines.get(place, 1)
@@ -37,10 +37,10 @@ class MarkedYaml:
 
 
 def read_yaml(text: str, source: str) -> MarkedYaml:
-    """Read one document of plain data; a broken one, or a key that comes twice, is refused."""
+    """Parse one document of plain data. Raises TopologyError for bad syntax or a duplicate key."""
     if len(text) > FILE_CHARS_MAX:
         raise TopologyError(
-            f"{source}, line 1: a file of at most {FILE_CHARS_MAX} characters is read"
+            f"{source}, line 1: the file is too large: the limit is {FILE_CHARS_MAX} characters"
         )
     try:
         loader = yaml.SafeLoader(text)
@@ -53,23 +53,25 @@ def read_yaml(text: str, source: str) -> MarkedYaml:
         mark = exc.problem_mark or exc.context_mark
         line = mark.line + 1 if mark else 1
         raise TopologyError(
-            f"{source}, line {line}: this is no YAML: {exc.problem or exc.context}"
+            f"{source}, line {line}: invalid YAML: {exc.problem or exc.context}"
         ) from exc
     except (yaml.YAMLError, ValueError, RecursionError) as exc:
-        reason = str(exc).splitlines()[0] if str(exc) else "it is nested too deep"
-        raise TopologyError(f"{source}, line 1: this is no YAML: {reason}") from exc
+        reason = str(exc).splitlines()[0] if str(exc) else "nested too deeply"
+        raise TopologyError(f"{source}, line 1: invalid YAML: {reason}") from exc
     return MarkedYaml(source, data, lines)
 
 
 def _mark(
     node: yaml.Node, place: Place, source: str, lines: dict[Place, int], around: frozenset[int]
 ) -> None:
-    """Note the line of everything in `node`; `around` are the nodes it stands in."""
+    """Record the line of everything in `node`. `ancestors` holds the IDs of the enclosing nodes."""
     line = node.start_mark.line + 1
     if id(node) in around:
         raise TopologyError(f"{source}, line {line}: an alias must not contain itself")
-    if len(lines) > PLACES_MAX:  # aliases of aliases can unfold to more than a machine holds
-        raise TopologyError(f"{source}, line {line}: the file says too much: use fewer aliases")
+    if len(lines) > PLACES_MAX:  # nested aliases can expand exponentially
+        raise TopologyError(
+            f"{source}, line {line}: the file expands to too many entries: use fewer aliases"
+        )
     around |= {id(node)}
     if isinstance(node, yaml.MappingNode):
         first_lines: dict[str, int] = {}
@@ -78,12 +80,12 @@ def _mark(
             name = str(key.value) if isinstance(key, yaml.ScalarNode) else "this key"
             if key.tag not in _KEY_TAGS:
                 raise TopologyError(
-                    f"{source}, line {key_line}: YAML does not read {name} as a word: quote it"
+                    f"{source}, line {key_line}: YAML does not read {name} as a string: quote it"
                 )
             if name in first_lines:
                 raise TopologyError(
-                    f"{source}, line {key_line}: {name!r} stands here for the second time, after "
-                    f"line {first_lines[name]}: {_within(place)} may have it once"
+                    f"{source}, line {key_line}: duplicate key {name!r} in {_within(place)}, "
+                    f"first used on line {first_lines[name]}: remove one"
                 )
             first_lines[name] = key_line
             lines[(*place, name)] = key_line
@@ -99,7 +101,7 @@ def _within(place: Place) -> str:
 
 
 def dotted(place: Place) -> str:
-    """A place as people write it: `nodes.node1.networks[0]`."""
+    """Format a path such as `nodes.node1.networks[0]`."""
     words = ""
     for part in place:
         if isinstance(part, int):
@@ -110,8 +112,8 @@ def dotted(place: Place) -> str:
 
 
 def did_you_mean(word: str, known: Iterable[str]) -> str:
-    """What would be right instead of `word`: the nearest known word, or all of them."""
+    """Return a hint for an unknown `word`: the closest known value, or else all of them."""
     known = list(known)
     if near := nearest(word, known):
         return f"did you mean {near!r}?"
-    return f"known here: {', '.join(known)}" if known else "there is none here"
+    return f"expected one of {', '.join(known)}" if known else "none is defined"

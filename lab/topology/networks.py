@@ -1,4 +1,4 @@
-"""The parts of a topology that say what its wires are like: networks, NICs, classes, sites."""
+"""The network sections of a topology: networks, NICs, traffic classes and sites."""
 
 from collections.abc import Mapping
 from enum import Enum
@@ -29,16 +29,21 @@ MTU_LEAST, MTU_MOST = 576, 9000
 PRIORITY_MAX = 7
 WEIGHT_MAX = 1000
 LISTED, EACH = "[listed]", "[each]"
-"""How a place calls the two ways to write a node's NICs; nobody is shown these."""
+"""Pydantic's union tags for the list and mapping forms of a node's NICs.
+
+Removed from error messages.
+"""
 
 NOT_FOR_NICS = tuple(
     map(IPv4Network, ("0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/3"))
 )
-"""What hosts only say to themselves, to many, or without an address; hvlab's own way to a lab."""
+"""Ranges that NICs may not use: "this network", loopback, multicast and reserved, and link-local,
+through which hvlab itself reaches a lab.
+"""
 
 
 class TrafficClass(Enum):
-    """What travels on a wire, told apart by its ports."""
+    """A class of traffic, identified by its ports."""
 
     HEARTBEAT = "heartbeat"
     STORAGE = "storage"
@@ -53,7 +58,7 @@ CLASSES = tuple(kind.value for kind in TrafficClass)
 
 def _class_name(name: str) -> str:
     if name not in CLASSES:
-        raise ValueError(f"{name!r} is no class of traffic: {did_you_mean(name, CLASSES)}")
+        raise ValueError(f"unknown traffic class {name!r}: {did_you_mean(name, CLASSES)}")
     return name
 
 
@@ -62,11 +67,13 @@ def _subnet(value: object) -> IPv4Network:
         address, length = str(value).split("/")
         network = IPv4Network((address, length), strict=False)
     except ValueError as exc:
-        raise ValueError(f"{value!r} is no subnet: write it like 10.0.1.0/24") from exc
+        raise ValueError(f"invalid subnet {value!r}: expected a value such as 10.0.1.0/24") from exc
     if str(network) != str(value):
-        raise ValueError(f"{value!r} is not the name of a subnet: {network} is")
+        raise ValueError(f"invalid subnet {value!r}: did you mean {network}?")
     if any(network.overlaps(other) for other in NOT_FOR_NICS):
-        raise ValueError(f"no NIC can have addresses of {network}: choose one like 10.0.1.0/24")
+        raise ValueError(
+            f"{network} overlaps a reserved address range: choose a subnet such as 10.0.1.0/24"
+        )
     return network
 
 
@@ -74,28 +81,27 @@ def _address(value: object) -> IPv4Address:
     try:
         return IPv4Address(str(value))
     except ValueError as exc:
-        raise ValueError(f"{value!r} is no address: write it like 10.0.1.11") from exc
+        raise ValueError(f"invalid address {value!r}: expected a value such as 10.0.1.11") from exc
 
 
 def _mtu(value: object) -> int:
     whole = isinstance(value, int) and not isinstance(value, bool)
     if not whole or not MTU_LEAST <= int(str(value)) <= MTU_MOST:
-        raise ValueError(f"{value!r} is no MTU: choose {MTU_LEAST} to {MTU_MOST} bytes")
+        raise ValueError(f"invalid MTU {value!r}: expected {MTU_LEAST} to {MTU_MOST} bytes")
     return int(str(value))
 
 
 def _priority(value: object) -> int:
     if isinstance(value, bool) or not isinstance(value, int) or not 0 <= value <= PRIORITY_MAX:
         raise ValueError(
-            f"{value!r} is no priority: choose 0 to {PRIORITY_MAX}, of which {PRIORITY_MAX} goes "
-            "first"
+            f"invalid priority {value!r}: expected 0 (lowest) to {PRIORITY_MAX} (highest)"
         )
     return value
 
 
 def _weight(value: object) -> int:
     if isinstance(value, bool) or not isinstance(value, int) or not 1 <= value <= WEIGHT_MAX:
-        raise ValueError(f"{value!r} is no weight: choose 1 to {WEIGHT_MAX}")
+        raise ValueError(f"invalid weight {value!r}: expected 1 to {WEIGHT_MAX}")
     return value
 
 
@@ -118,36 +124,44 @@ ClassName = Annotated[
 
 
 class Wire(Part):
-    """What a wire does to what is sent on it; what is left out it does not do."""
+    """The properties of a link. An omitted property imposes no limit."""
 
-    rate: Rate | None = Field(default=None, description="How fast it is, each way.")
-    delay: Span | None = Field(default=None, description="How long a packet is under way.")
-    jitter: Span | None = Field(default=None, description="How far its delay varies, either way.")
-    loss: Share | None = Field(default=None, description="Which share of the packets is lost.")
+    rate: Rate | None = Field(default=None, description="Bandwidth in each direction.")
+    delay: Span | None = Field(default=None, description="One-way packet delay.")
+    jitter: Span | None = Field(
+        default=None, description="Maximum variation of the delay, up or down."
+    )
+    loss: Share | None = Field(default=None, description="Fraction of packets that are lost.")
 
 
 class Nic(Wire):
-    """One NIC of a node: what is left out is as its network says."""
+    """One NIC of a node. Omitted properties are inherited from its network."""
 
-    mtu: Mtu | None = Field(default=None, description="The largest packet in bytes.")
-    address: Address | None = Field(default=None, description="Left out: given in order.")
+    mtu: Mtu | None = Field(default=None, description="Maximum packet size in bytes.")
+    address: Address | None = Field(
+        default=None, description="IPv4 address. Default: the next free address of the subnet."
+    )
 
 
 class Queue(Part):
-    """How one class of traffic shares the wire with the others."""
+    """How one traffic class shares a link with the others."""
 
     priority: Annotated[int, BeforeValidator(_priority)] | None = Field(
-        default=None, description="The highest that waits goes first; left out: 0."
+        default=None, description="Strict priority; the highest is sent first. Default: 0."
     )
     weight: Annotated[int, BeforeValidator(_weight)] | None = Field(
-        default=None, description="Its share beside those that wait, too; left out: 1."
+        default=None,
+        description="Share of the bandwidth, relative to other busy classes. Default: 1.",
     )
-    minimum: PartOfRate | None = Field(default=None, description="What it gets in any case.")
-    maximum: PartOfRate | None = Field(default=None, description="What it never goes beyond.")
+    minimum: PartOfRate | None = Field(default=None, description="Guaranteed bandwidth.")
+    maximum: PartOfRate | None = Field(default=None, description="Bandwidth limit.")
 
 
 def _of_wire(classes: object, info: ValidationInfo) -> object:
-    """Shares of the wire become rates: only here its own is known, unless it is off itself."""
+    """Convert percentages to rates, using the network's rate.
+
+    Does nothing if that rate was invalid.
+    """
     if "rate" not in info.data or not isinstance(classes, Mapping):
         return classes
     rate = info.data["rate"]
@@ -160,31 +174,34 @@ def _of_wire(classes: object, info: ValidationInfo) -> object:
 
 
 class Network(Wire):
-    """One IP subnet, joined by one NIC of each node that names it."""
+    """An IP subnet. Each node that lists it has one NIC on it."""
 
     subnet: Subnet
     role: Role | None = Field(
         default=None,
-        description="Who may use it; left out: ClusterAndClient with a gateway, else Cluster.",
+        description="Allowed traffic. Default: ClusterAndClient with a gateway, otherwise Cluster.",
     )
     metric: int | None = Field(
         default=None,
         ge=1,
         le=METRIC_MAX,
-        description="Lowest: CSV; second lowest: live migration; left out: automatic.",
+        description="The lowest metric carries CSV traffic, the second lowest live migration. "
+        "Default: automatic.",
     )
-    gateway: bool = Field(default=False, description="Whether it has a default gateway.")
-    mtu: Mtu | None = Field(default=None, description="The largest packet in bytes.")
+    gateway: bool = Field(default=False, description="Whether the network has a default gateway.")
+    mtu: Mtu | None = Field(default=None, description="Maximum packet size in bytes.")
     duplex: Literal["full", "half"] = Field(
-        default="full", description="Whether both directions have the rate, or share it."
+        default="full",
+        description="full: each direction has the whole rate. half: both directions share it.",
     )
     classes: Annotated[Mapping[ClassName, Queue], BeforeValidator(_of_wire)] = Field(
-        default_factory=dict, description="Which traffic goes first when the wire is full."
+        default_factory=dict,
+        description="Quality of service for each traffic class when the link is saturated.",
     )
 
 
 class Site(Part):
-    """A place with some of the nodes; `wan` is what lies between it and every other place."""
+    """A location of some of the nodes. `wan` is its link to everything outside it."""
 
     wan: Wire = Wire()
 
@@ -203,11 +220,11 @@ Nics = Annotated[
     Annotated[tuple[Name, ...], Tag(LISTED)] | Annotated[Mapping[Name, OfNic], Tag(EACH)],
     Discriminator(_writing),
 ]
-"""A node's NICs: the names of their networks, or what is particular about each of them."""
+"""A node's NICs: a list of network names, or a mapping from network name to NIC settings."""
 
 
 def hosts_on(topology: "Topology", network: str) -> tuple[str, ...]:
-    """Everybody with a NIC on `network`: nodes, then coordinators, then the san."""
+    """Return the hosts with a NIC on `network`: nodes, then coordinators, then the SAN."""
     coordinators = topology.all_coordinators
     return (
         *(node for node in topology.nodes if network in topology.networks_of(node)),
@@ -217,7 +234,7 @@ def hosts_on(topology: "Topology", network: str) -> tuple[str, ...]:
 
 
 def own_words(topology: "Topology", host: str, network: str) -> Nic:
-    """What the file says about this one NIC."""
+    """Return the settings that the file gives for this NIC alone."""
     node = topology.nodes.get(host)
     if node is None or not isinstance(node.networks, Mapping):
         return Nic()
@@ -225,7 +242,7 @@ def own_words(topology: "Topology", host: str, network: str) -> Nic:
 
 
 def nic(topology: "Topology", host: str, network: str) -> Nic:
-    """The NIC of `host` (a node, a coordinator or the san) as it is: with what its network says."""
+    """Return the effective settings of a host's NIC, including those inherited from its network."""
     of_all = topology.networks[network]
     mine = own_words(topology, host, network)
     filled = {
@@ -236,9 +253,9 @@ def nic(topology: "Topology", host: str, network: str) -> Nic:
 
 
 def addresses(topology: "Topology", network: str) -> dict[str, IPv4Address]:
-    """Of everybody on `network`: as the file says, and for the others the next that is free.
+    """Return each host's address on `network`: the configured one, or else the next free one.
 
-    Not the addresses of the loopback fabric, which cannot give these.
+    The loopback fabric cannot assign these addresses and uses its own.
     """
     hosts = hosts_on(topology, network)
     given = {host: own_words(topology, host, network).address for host in hosts}
@@ -248,7 +265,7 @@ def addresses(topology: "Topology", network: str) -> dict[str, IPv4Address]:
 
 
 def site_of(topology: "Topology", host: str) -> Site | None:
-    """Where `host` stands; None: at no site, with no WAN link of its own."""
+    """Return the host's site, or None if it has none and therefore no WAN link."""
     if host in topology.nodes:
         name = topology.nodes[host].site
     elif host == SAN:

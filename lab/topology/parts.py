@@ -1,4 +1,6 @@
-"""The parts of a topology that say how its cluster decides: votes, properties, coordinators."""
+"""The quorum, coordinator and property sections of a topology, and the base class of all
+sections.
+"""
 
 from typing import Annotated, Any, Literal
 
@@ -14,25 +16,26 @@ WITNESS_OF = {
     QuorumMode.NODE_AND_SHARE.value: "share",
     QuorumMode.DISK_ONLY.value: "disk",
 }
-"""Which kind of witness a mode needs; one that is not here has none."""
+"""The kind of witness that each mode requires. Other modes take none."""
 
 
 class Part(BaseModel):
-    """A mapping of the file: immutable, and every key is known."""
+    """A section of the file. It is immutable and rejects unknown keys."""
 
     model_config = ConfigDict(frozen=True, extra="forbid")
 
 
 def _mode(value: object) -> object:
     if value not in MODES:
-        raise ValueError(f"{value!r} is no quorum mode: {did_you_mean(str(value), MODES)}")
+        raise ValueError(f"unknown quorum mode {value!r}: {did_you_mean(str(value), MODES)}")
     return value
 
 
 def _plain(name: str) -> str:
     if not 1 <= len(name) <= 64 or not name.isprintable() or "/" in name or name.startswith("."):
         raise ValueError(
-            f"{name!r} is no name of a witness: use 1 to 64 characters, without / and no dot first"
+            f"invalid witness name {name!r}: use 1 to 64 printable characters, without / or a "
+            "leading dot"
         )
     return name
 
@@ -45,15 +48,20 @@ WitnessName = Annotated[str, AfterValidator(_plain)]
 
 
 class WitnessPart(Part):
-    """A LUN of the san, or a folder of the lab's own, outside of all nodes' folders: one of the two
-    kinds.
+    """The quorum witness, either a disk or a file share.
+
+    It is backed by a SAN LUN, or by a folder of the lab outside the nodes' folders.
     """
 
     disk: WitnessName | None = Field(
         default=None,
-        description="Keeps a copy of the cluster database. The san's LUN of this name, if any.",
+        description="Disk witness, which stores a copy of the cluster database. Uses the SAN LUN "
+        "of this name, if there is one.",
     )
-    share: WitnessName | None = Field(default=None, description="Keeps only its index.")
+    share: WitnessName | None = Field(
+        default=None,
+        description="File share witness, which stores only the index of the cluster database.",
+    )
 
     @property
     def kind(self) -> WitnessKind:
@@ -65,25 +73,29 @@ class WitnessPart(Part):
 
 
 class Quorum(Part):
-    """Whose votes decide whether the cluster may run."""
+    """The quorum configuration."""
 
-    mode: Mode | None = Field(default=None, description="Left out: what fits nodes and witness.")
+    mode: Mode | None = Field(
+        default=None, description="Quorum mode. Default: chosen to suit the nodes and the witness."
+    )
     witness: WitnessPart | None = None
 
 
 class Coordinator(Part):
-    """Where a coordinator is reached."""
+    """A coordinator's networks and site."""
 
-    networks: tuple[str, ...] | None = Field(default=None, description="Left out: all networks.")
-    site: str | None = Field(default=None, description="Where it stands; left out: nowhere.")
+    networks: tuple[str, ...] | None = Field(
+        default=None, description="Networks that it is attached to. Default: all."
+    )
+    site: str | None = Field(default=None, description="Site that it is at. Default: none.")
 
 
 def _counted(value: object) -> object:
-    """A number stands for so many coordinators on all networks, called c1, c2 and so on."""
+    """Expand a count into coordinators named c1, c2 and so on, each on all networks."""
     if isinstance(value, bool) or not isinstance(value, int):
         return value
     if not 1 <= value <= COORDINATORS_MAX:
-        raise ValueError(f"there are {value} coordinators: a lab has 1 to {COORDINATORS_MAX}")
+        raise ValueError(f"there are {value} coordinators: a lab needs 1 to {COORDINATORS_MAX}")
     return {f"c{number}": {} for number in range(1, value + 1)}
 
 
@@ -91,25 +103,23 @@ Counted = BeforeValidator(_counted, json_schema_input_type=int | dict[str, Coord
 
 
 def why_no_property(name: str, value: Any, personality: str) -> str:
-    """Why a property cannot be set so; empty if it can."""
-    # With much of the coordinator, which topologies without properties do not wait for.
+    """Return why the property cannot have this value, or "" if it can."""
+    # Deferred: this loads much of the coordinator, which most topologies do not need.
     from coordinator.properties import PROPERTIES
 
     entry = PROPERTIES.get(name)
     if entry is None:
-        return f"there is no property {name!r}: {did_you_mean(name, PROPERTIES)}"
+        return f"unknown property {name!r}: {did_you_mean(name, PROPERTIES)}"
     if not entry.writable:
-        return f"{name} cannot be set: it says {entry.meaning}"
+        return f"{name} is read-only ({entry.meaning})"
     if not Personality(personality).has(entry.personality):
         since = entry.personality.value
-        return (
-            f"{name} is a property of {since} and later: set personality: {since}, or leave it out"
-        )
+        return f"{name} requires {since} or later: set personality: {since}, or remove the property"
     if entry.words and str(value).lower() not in entry.words:
-        return f"{name} is {value!r}: {did_you_mean(str(value), entry.words)}"
+        return f"invalid {name} {value!r}: {did_you_mean(str(value), entry.words)}"
     size = len(value) if entry.is_text and isinstance(value, str) else value
     least, most = entry.least or 0, entry.most or 0
     if isinstance(size, bool) or not isinstance(size, int) or not least <= size <= most:
         unit = f" {entry.unit}" if entry.unit else " characters" if entry.is_text else ""
-        return f"{name} is {value!r}: it is {least} to {most}{unit}"
+        return f"invalid {name} {value!r}: expected {least} to {most}{unit}"
     return ""

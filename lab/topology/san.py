@@ -1,4 +1,4 @@
-"""The part of a topology that says what shared storage its cluster has: one SAN, its LUNs."""
+"""The `san` section of a topology: one iSCSI SAN and its LUNs."""
 
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Annotated, Literal
@@ -14,13 +14,13 @@ if TYPE_CHECKING:
     from lab.topology.topology import Topology
 
 SAN = "san"
-"""What it is called in commands, and the name of its program."""
+"""The SAN's name in commands, and the name of its process."""
 
 LUNS_MAX = 64
 LUN_BLOCK_BYTES = 4096
 LUN_BYTES_MIN = 2**20
 SECRET_CHARS = range(12, 257)
-"""RFC 7143 wants secrets of CHAP to have at least 96 bits."""
+"""RFC 7143 requires CHAP secrets of at least 96 bits."""
 
 LUN_SIZE_SCHEMA = {
     "anyOf": [
@@ -33,48 +33,54 @@ LUN_SIZE_SCHEMA = {
 
 def _size(value: object) -> int:
     if isinstance(value, bool) or not isinstance(value, int | str):
-        raise ValueError(f"{value!r} is no size: write it like 1GiB, 512MiB or 4194304 (bytes)")
+        raise ValueError(
+            f"invalid size {value!r}: expected a value such as 1GiB, 512MiB or 4194304 (bytes)"
+        )
     size_bytes = parse_size(str(value))
     if size_bytes < LUN_BYTES_MIN or size_bytes % LUN_BLOCK_BYTES:
         raise ValueError(
-            f"{size_bytes} bytes is no size of a LUN: choose a multiple of {LUN_BLOCK_BYTES} "
-            f"of at least {exact_size(LUN_BYTES_MIN)}, such as 1GiB"
+            f"invalid LUN size of {size_bytes} bytes: expected a multiple of {LUN_BLOCK_BYTES} "
+            f"that is at least {exact_size(LUN_BYTES_MIN)}, such as 1GiB"
         )
     return size_bytes
 
 
 class Lun(Part):
-    """A disk that all nodes see."""
+    """A disk that all nodes can see."""
 
-    name: str = Field(description="What its file is called in the san's state folder.")
+    name: str = Field(description="Name of the LUN, and of its file in the SAN's state folder.")
     size: Annotated[int, BeforeValidator(_size), WithJsonSchema(LUN_SIZE_SCHEMA)]
     use: Literal["available", "disk", "volume"] = Field(
         default="available",
-        description="Left to itself, added to Available Storage, or made a volume of the cluster.",
+        description="available: not added to the cluster. disk: added to Available Storage. "
+        "volume: made a Cluster Shared Volume.",
     )
 
 
 class Chap(Part):
-    """How initiators prove who they are."""
+    """The CHAP credentials with which initiators authenticate."""
 
     name: str = Field(min_length=1, max_length=128)
     secret: str = Field(repr=False)
 
 
 class San(Part):
-    """A program that serves LUNs over iSCSI: one portal on each of its networks."""
+    """An iSCSI target, with one portal on each of its networks."""
 
     networks: tuple[str, ...] | None = Field(
         default=None,
-        description="Left out: all whose role is None, or all there are if none is.",
+        description="Networks that have a portal. Default: those with role None or, if there are "
+        "none, all networks.",
     )
-    site: str | None = Field(default=None, description="Where it stands; left out: nowhere.")
-    luns: tuple[Lun, ...] = Field(description="In the order of their numbers, from 0.")
-    chap: Chap | None = Field(default=None, description="Left out: anybody may log in.")
+    site: str | None = Field(default=None, description="Site that it is at. Default: none.")
+    luns: tuple[Lun, ...] = Field(description="The LUNs, numbered from 0 in this order.")
+    chap: Chap | None = Field(
+        default=None, description="CHAP credentials. Default: no authentication."
+    )
 
 
 def networks_of_san(topology: "Topology") -> tuple[str, ...]:
-    """The networks on which the san has a portal, in the file's order; empty without a san."""
+    """Return the networks on which the SAN has a portal, in file order; empty without a SAN."""
     if topology.san is None:
         return ()
     wanted = topology.san.networks
@@ -85,7 +91,7 @@ def networks_of_san(topology: "Topology") -> tuple[str, ...]:
 
 
 def witness_lun(topology: "Topology") -> Lun | None:
-    """The LUN that is the disk witness; None where a folder of the lab is, or there is none."""
+    """Return the disk witness's LUN, or None if there is no witness or it is a folder."""
     witness, san = topology.quorum.witness, topology.san
     if witness is None or witness.disk is None or san is None:
         return None
@@ -98,17 +104,17 @@ def check_san(topology: "Topology") -> Iterator[tuple[Place, str]]:
         return
     yield from _check_networks(topology, san)
     if not 1 <= len(san.luns) <= LUNS_MAX:
-        yield ("san", "luns"), f"there are {len(san.luns)} LUNs: a san has 1 to {LUNS_MAX}"
+        yield ("san", "luns"), f"there are {len(san.luns)} LUNs: a SAN needs 1 to {LUNS_MAX}"
     for index, lun in enumerate(san.luns):
         place: Place = ("san", "luns", index)
         if why := _why_no_name(lun.name):
             yield (*place, "name"), why
         if any(lun.name == other.name for other in san.luns[:index]):
-            yield place, f"LUN {lun.name!r} stands here for the second time: choose another name"
+            yield place, f"duplicate LUN name {lun.name!r}: choose another"
     yield from _check_witness(topology)
     if san.chap is not None and len(san.chap.secret.encode()) not in SECRET_CHARS:
         least, most = SECRET_CHARS[0], SECRET_CHARS[-1]
-        yield ("san", "chap", "secret"), f"a secret of CHAP has {least} to {most} bytes"
+        yield ("san", "chap", "secret"), f"a CHAP secret must have {least} to {most} bytes"
 
 
 def _check_witness(topology: "Topology") -> Iterator[tuple[Place, str]]:
@@ -116,7 +122,10 @@ def _check_witness(topology: "Topology") -> Iterator[tuple[Place, str]]:
     if lun is None:
         return
     if lun.use != "available":
-        yield place, f"LUN {lun.name!r} is to be a {lun.use}: the witness has a LUN of its own"
+        yield (
+            place,
+            f"LUN {lun.name!r} is already used as a {lun.use}: the witness needs a dedicated LUN",
+        )
     elif lun.size < WITNESS_BYTES_MIN:
         least = exact_size(WITNESS_BYTES_MIN)
         yield place, f"LUN {lun.name!r} is too small for a witness, which needs {least}"
@@ -127,17 +136,17 @@ def _why_no_name(name: str) -> str:
     fine = plain.isascii() and plain.isalnum() and plain == plain.lower() and len(name) <= 32
     if fine and not name.startswith("-") and not name.endswith("-"):
         return ""
-    return f"{name!r} is no name of a LUN: use 1 to 32 of a-z, 0-9 and -, with no - at either end"
+    return f"invalid LUN name {name!r}: use 1 to 32 of a-z, 0-9 and -, with no - at either end"
 
 
 def _check_networks(topology: "Topology", san: San) -> Iterator[tuple[Place, str]]:
     for index, name in enumerate(san.networks or ()):
         if name not in topology.networks:
             hint = did_you_mean(name, topology.networks)
-            yield ("san", "networks", index), f"the san names the unknown network {name!r}: {hint}"
+            yield ("san", "networks", index), f"the SAN refers to unknown network {name!r}: {hint}"
             return
     if san.networks is not None and not san.networks:
         yield (
             ("san", "networks"),
-            "the san has no portal: name at least one network, or leave the key out",
+            "the SAN has no portal: list at least one network, or omit the key",
         )

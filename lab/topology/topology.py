@@ -1,4 +1,4 @@
-"""The topology file: what a lab is made of, checked before anything is started."""
+"""The topology model and its parser. A topology is fully validated before anything is started."""
 
 import importlib.resources
 import itertools
@@ -60,52 +60,68 @@ def _empty_if_null(value: object) -> object:
 
 
 class Timing(Part):
-    """The clocks that the cluster lives by."""
+    """The cluster's heartbeat timing."""
 
-    delay: Seconds = Field(default=1.0, description="Between two heartbeats (SameSubnetDelay).")
+    delay: Seconds = Field(
+        default=1.0, description="Interval between heartbeats (SameSubnetDelay)."
+    )
     threshold: int = Field(
-        default=5, ge=2, le=120, description="Missed beats that make a route down."
+        default=5,
+        ge=2,
+        le=120,
+        description="Missed heartbeats after which a route is down (SameSubnetThreshold).",
     )
 
 
 class Node(Installed):
-    """A node: its memory for VMs, its NICs, and how it is set up."""
+    """A node: its memory for VMs, its NICs and its operating system configuration."""
 
-    memory: Memory = Field(default=4 * 2**30, description="What its VMs may take together.")
+    memory: Memory = Field(
+        default=4 * 2**30, description="Total memory available to the node's VMs."
+    )
     kept: Memory | None = Field(
-        default=None, description="Of that: what it may keep of VMs that left; left out: nothing."
+        default=None,
+        description="How much of that memory may cache images of VMs that migrated away. "
+        "Default: none.",
     )
     networks: Nics | None = Field(
         default=None,
-        description="By name, or each with what is particular about it; left out: all networks.",
+        description="Its networks, as a list of names or a mapping to NIC settings. Default: all "
+        "networks.",
     )
     switches: tuple[SwitchName, ...] = Field(
-        default=(), description="The virtual switches that VMs of this node may be on."
+        default=(), description="Virtual switches available to the node's VMs."
     )
     processor: ProcessorName | None = Field(
-        default=None, description=f"What its guests are given; left out: {USUAL.name}."
+        default=None, description=f"Processor model that its guests see. Default: {USUAL.name}."
     )
     clock: ClockRate | None = Field(
-        default=None, description="How fast its clock runs, as 1.01; left out: as all others."
+        default=None,
+        description="Rate of its clock relative to the host's, such as 1.01. Default: it uses "
+        "the host's clock.",
     )
-    site: Name | None = Field(default=None, description="Where it stands; left out: nowhere.")
+    site: Name | None = Field(default=None, description="Site that it is at. Default: none.")
 
 
 class Vm(Part):
     """A VM that is created once the cluster has formed."""
 
     memory: Memory
-    node: Name | None = Field(default=None, description="Left out: the cluster places it.")
-    workload: WorkloadText = Field(default="idle", description="What its guest does.")
+    node: Name | None = Field(
+        default=None, description="Node to run on. Default: chosen automatically."
+    )
+    workload: WorkloadText = Field(default="idle", description="Guest workload.")
     fill: Literal["random", "files", "text", "zero"] = Field(
-        default="random", description="What its memory holds at first."
+        default="random", description="Initial contents of its memory."
     )
 
     switch: SwitchName | None = Field(
-        default=None, description="The virtual switch that it is on; left out: none."
+        default=None, description="Virtual switch that it is connected to. Default: none."
     )
     compatible: bool = Field(
-        default=False, description="Whether it uses only what all processors of a maker have."
+        default=False,
+        description="Processor compatibility mode: expose only features common to all of the "
+        "vendor's processors.",
     )
 
     @property
@@ -121,42 +137,57 @@ ONE_COORDINATOR = "coordinator"
 
 
 class Topology(Part):
-    """All that a lab is made of. Made by `parse_topology`, which also checks how its parts fit."""
+    """The description of a lab.
 
-    name: Name = Field(description="What the lab and its cluster are called.")
+    Create it with `parse_topology`, which also runs the cross-field checks.
+    """
+
+    name: Name = Field(description="Name of the lab and its cluster.")
     timing: Timing = Timing()
     networks: Mapping[Name, Network]
     nodes: Mapping[Name, OfNode]
     sites: Mapping[Name, OfSite] = Field(
-        default_factory=dict, description="Places, with a WAN between each and all others."
+        default_factory=dict, description="Sites, each with a WAN link to all others."
     )
     quorum: Quorum = Quorum()
     personality: Annotated[
         Literal["2008r2", "2012", "2012r2"],
         BeforeValidator(lambda word: str(word) if type(word) is int else word),
-    ] = Field(default="2008r2", description="Static votes, or dynamic quorum.")
+    ] = Field(
+        default="2008r2",
+        description="Windows Server version to emulate: static votes (2008r2) or dynamic quorum "
+        "(later).",
+    )
     properties: Mapping[str, int | str] = Field(
-        default_factory=dict, description="Cluster properties by the names of the field."
+        default_factory=dict, description="Cluster properties, by their Windows names."
     )
     store: Literal["sqlite", "etcd"] = Field(
-        default="sqlite", description="Where the coordinators keep what they decide."
+        default="sqlite", description="Backend of the cluster database."
     )
     coordinator: Coordinator = Coordinator()
     coordinators: Annotated[Mapping[Name, OfCoordinator], Counted] = Field(
-        default_factory=dict, description="Several, of which one leads: how many, or by name."
+        default_factory=dict,
+        description="Several coordinators, one of which leads: a count, or a mapping by name.",
     )
     relay: bool = Field(
-        default=False, description="Whether wires can be hurt on loopback, where nothing is shaped."
+        default=False,
+        description="Route unshaped loopback networks through the relay too, so that faults can "
+        "be injected.",
     )
-    san: San | None = Field(default=None, description="Shared disks behind a real iSCSI target.")
+    san: San | None = Field(
+        default=None, description="Shared disks, served by a real iSCSI target."
+    )
     vms: Mapping[Name, Vm] = Field(default_factory=dict)
     policies: tuple[str, ...] = Field(
-        default=(), description="Python files with migration policies, beside this file."
+        default=(), description="Python files with migration policies, relative to this file."
     )
 
     @property
     def clocks(self) -> names.Timing:
-        """Where nodes have clocks of their own, leases allow for all that those may do."""
+        """The cluster's timing.
+
+        If any node has its own clock, leases allow for the maximum drift.
+        """
         usual = names.Timing(delay_s=self.timing.delay, threshold=self.timing.threshold)
         if all(node.clock is None for node in self.nodes.values()):
             return usual
@@ -164,11 +195,11 @@ class Topology(Part):
 
     @property
     def members(self) -> tuple[str, ...]:
-        """The nodes that the lab's cluster is formed of: a node without the feature is left out."""
+        """The initial cluster members: the nodes that have the Failover Clustering feature."""
         return tuple(name for name, node in self.nodes.items() if node.installation.clustering)
 
     def networks_of(self, node: str) -> tuple[str, ...]:
-        """The networks that `node` has NICs on, in the file's order of networks."""
+        """Return the networks on which `node` has a NIC, in file order."""
         return self._ordered(self.nodes[node].networks)
 
     @property
@@ -180,19 +211,24 @@ class Topology(Part):
 
     @property
     def networks_of_san(self) -> tuple[str, ...]:
-        """The networks on which the san has a portal."""
+        """The networks on which the SAN has a portal."""
         return networks_of_san(self)
 
     def _ordered(self, chosen: Collection[str] | None) -> tuple[str, ...]:
         return tuple(name for name in self.networks if chosen is None or name in chosen)
 
     def role(self, network: str) -> Role:
-        """The role as given, or as a cluster of 2008 R2 sets it: clients come in by the gateway."""
+        """Return the configured role, or the 2008 R2 default: a network with a gateway also carries
+        clients.
+        """
         given = self.networks[network]
         return given.role or ("ClusterAndClient" if given.gateway else "Cluster")
 
     def metrics(self) -> dict[str, int]:
-        """Each metric; automatic ones count by 100 from 1000, with a gateway from 10000."""
+        """Return each network's metric.
+
+        Automatic ones step by 100 from 1000, or from 10000 with a gateway.
+        """
         metrics, automatic = {}, {False: 1000, True: 10000}
         for name, network in self.networks.items():
             if network.metric is not None:
@@ -203,11 +239,11 @@ class Topology(Part):
         return metrics
 
     def with_relay(self) -> "Topology":
-        """The same lab with wires that can be hurt, also those that do nothing by themselves."""
+        """Return a copy in which faults can be injected into all links, including unshaped ones."""
         return self.model_copy(update={"relay": True})
 
     def with_clocks(self, rates: Mapping[str, float]) -> "Topology":
-        """The same lab with nodes whose clocks run so fast."""
+        """Return a copy in which the given nodes' clocks run at these rates."""
         nodes = {
             name: node.model_copy(update={"clock": rates[name]}) if name in rates else node
             for name, node in self.nodes.items()
@@ -215,12 +251,12 @@ class Topology(Part):
         return self.model_copy(update={"nodes": nodes})
 
     def with_bare_nodes(self) -> "Topology":
-        """The same lab before anybody has set up its nodes, so without a cluster and its VMs."""
+        """Return a copy with unconfigured nodes, and therefore without a cluster or VMs."""
         nodes = {name: node.model_copy(update=BARE) for name, node in self.nodes.items()}
         return self.model_copy(update={"nodes": nodes, "vms": {}})
 
     def called(self, name: str) -> "Topology":
-        """The same lab under another name; TopologyError if it may not be called so."""
+        """Return a copy with another name. Raises TopologyError if the name is invalid."""
         try:
             return self.model_copy(update={"name": check_name(name)})
         except ValueError as exc:
@@ -228,10 +264,15 @@ class Topology(Part):
 
 
 def parse_topology(text: str, source: str = "topology") -> Topology:
-    """Read a topology; TopologyError names line and remedy of the first thing that is off."""
+    """Parse and validate a topology.
+
+    Raises TopologyError with the line and remedy of the first problem.
+    """
     document = read_yaml(text, source)
     if not isinstance(document.data, dict):
-        raise document.error((), "a topology is a mapping with the keys name, networks and nodes")
+        raise document.error(
+            (), "a topology must be a mapping with the keys name, networks and nodes"
+        )
     try:
         topology = Topology.model_validate(document.data)
     except pydantic.ValidationError as exc:
@@ -244,58 +285,60 @@ def parse_topology(text: str, source: str = "topology") -> Topology:
 
 
 def load_topology(path: Path) -> Topology:
-    """Read the topology file at `path`."""
+    """Load the topology file at `path` and resolve the paths of its policy files."""
     try:
         text = path.read_text(encoding="utf-8")
     except (OSError, UnicodeDecodeError) as exc:
-        reason = exc.strerror if isinstance(exc, OSError) else "it is not text in UTF-8"
+        reason = exc.strerror if isinstance(exc, OSError) else "not UTF-8 text"
         raise TopologyError(f"cannot read the topology {path}: {reason}") from exc
     topology = parse_topology(text, str(path))
     found = [str((path.parent / policy).resolve()) for policy in topology.policies]
     for policy in found:
         if not Path(policy).is_file():
-            raise TopologyError(f"{path}: policies: there is no file {policy}")
+            raise TopologyError(f"{path}: policies: file not found: {policy}")
     return topology.model_copy(update={"policies": tuple(found)})
 
 
 def builtins() -> tuple[str, ...]:
-    """The names of the topologies that come with hvlab."""
+    """Return the names of the built-in topologies."""
     folder = importlib.resources.files("lab") / "topologies"
     files = [file.name for file in folder.iterdir()]
     return tuple(sorted(name.removesuffix(".yaml") for name in files if name.endswith(".yaml")))
 
 
 def builtin(name: str) -> Topology:
-    """The topology of that name that comes with hvlab."""
+    """Load a built-in topology."""
     if name not in builtins():
         raise TopologyError(
-            f"there is no topology {name!r}: give a file, or one of {', '.join(builtins())}"
+            f"unknown topology {name!r}: expected a file or one of {', '.join(builtins())}"
         )
     return parse_topology(text_of(name), f"{name}.yaml")
 
 
 def text_of(name: str) -> str:
-    """The file of a topology that comes with hvlab."""
+    """Return the YAML text of a built-in topology."""
     file = importlib.resources.files("lab") / "topologies" / f"{name}.yaml"
     return file.read_text(encoding="utf-8")
 
 
 def about(name: str) -> str:
-    """The first sentence of that file, which says what it is for."""
+    """Return the first sentence of a built-in topology's opening comment."""
     lines = itertools.takewhile(lambda line: line.startswith("#"), text_of(name).splitlines())
     words = " ".join(line.removeprefix("#").strip() for line in lines)
     return words.partition(". ")[0].removesuffix(".") + "."
 
 
 def find_topology(name_or_path: str) -> Topology:
-    """What `hvlab up` was given: a file if it looks like one or exists, else a built-in name."""
+    """Load a file if the argument looks like a path or exists, and otherwise a built-in
+    topology.
+    """
     path = Path(name_or_path)
     looks_like_file = path.suffix in (".yaml", ".yml") or "/" in name_or_path
     return load_topology(path) if looks_like_file or path.is_file() else builtin(name_or_path)
 
 
 def dump_topology(topology: Topology) -> str:
-    """The text that `parse_topology` reads back as the same topology."""
+    """Return YAML that `parse_topology` reads back as the same topology."""
     data = topology.model_dump(mode="json", exclude_defaults=True)
     if "delay" in data.get("timing", {}):
         data["timing"]["delay"] = f"{topology.timing.delay:.6f}s"
@@ -308,7 +351,10 @@ def dump_topology(topology: Topology) -> str:
 
 
 def topology_schema() -> dict[str, Any]:
-    """The JSON schema of the file, for editors; what it cannot say, `parse_topology` checks."""
+    """Return the file's JSON Schema, for editors.
+
+    `parse_topology` checks what the schema cannot express.
+    """
     schema = Topology.model_json_schema()
     return {"$schema": "https://json-schema.org/draft/2020-12/schema", **schema}
 
@@ -345,7 +391,7 @@ def _fits(pattern: str | int, word: str | int) -> bool:
 
 
 def _problem(error: Any, document: MarkedYaml) -> tuple[Place, str]:
-    """Where pydantic found something off, and the sentence for it."""
+    """Convert a pydantic error into a location and a message."""
     place: Place = tuple(part for part in error["loc"] if part not in ("[key]", EACH, LISTED))
     around, last = place[:-1], str(place[-1]) if place else ""
     where = dotted(place)
@@ -355,7 +401,7 @@ def _problem(error: Any, document: MarkedYaml) -> tuple[Place, str]:
             within = f" in {dotted(around)}" if around else ""
             return place, f"unknown key {last!r}{within}: {hint}"
         case "missing":
-            return around, f"{dotted(around) or 'the file'} lacks the key {last!r}: add it"
+            return around, f"missing key {last!r} in {dotted(around) or 'the file'}: add it"
         case "value_error":
             return place, f"{where}: {error['ctx']['error']}"
         case "literal_error":
@@ -365,7 +411,7 @@ def _problem(error: Any, document: MarkedYaml) -> tuple[Place, str]:
         case "model_type" | "dict_type" | "mapping_type":
             return (
                 place,
-                f"{where} must hold keys with values, such as those in docs/reference/topology.md",
+                f"{where} must be a mapping of keys to values: see docs/reference/topology.md",
             )
         case _:
             return place, f"{where}: {error['msg'][0].lower()}{error['msg'][1:]}"

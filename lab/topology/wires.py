@@ -1,4 +1,6 @@
-"""Whether a topology's wires fit each other: addresses, classes, heartbeats, sites, switches."""
+"""Cross-field validation of a topology's links: addresses, classes, heartbeats, sites and
+switches.
+"""
 
 import itertools
 from collections.abc import Iterator
@@ -14,10 +16,10 @@ if TYPE_CHECKING:
 Problem = tuple[Place, str]
 
 INTERFACE_CHARS_MAX = 15
-"""A network gives its name to an interface of each node, and Linux has no room for more."""
+"""Linux's limit on interface names. Each node's interface is named after its network."""
 
 HEARTBEAT_WIRE_BYTES = 256
-"""Of a heartbeat, or of its answer, with all headers, where names are as long as they may be."""
+"""The size of a heartbeat or its reply, with all headers and the longest possible names."""
 
 
 def check_wires(topology: "Topology") -> Iterator[Problem]:
@@ -29,7 +31,7 @@ def check_wires(topology: "Topology") -> Iterator[Problem]:
 
 
 def check_paths(topology: "Topology") -> Iterator[Problem]:
-    """What is asked only once each wire is sound by itself."""
+    """Check that heartbeats can get through. Assumes that `check_wires` has passed."""
     yield from _heartbeat_rates(topology)
     yield from _heartbeat_delays(topology)
 
@@ -40,14 +42,14 @@ def check_switches(topology: "Topology") -> Iterator[Problem]:
         for index, switch in enumerate(node.switches):
             if switch in node.switches[:index]:
                 place: Place = ("nodes", name, "switches", index)
-                yield place, f"node {name!r} has the switch {switch!r} twice: name it once"
+                yield place, f"node {name!r} lists switch {switch!r} twice: remove one"
     for name, vm in topology.vms.items():
         place = ("vms", name, "switch")
         if vm.switch is None:
             continue
         if vm.switch not in everywhere:
             hint = did_you_mean(vm.switch, sorted(everywhere))
-            yield place, f"VM {name!r} names the switch {vm.switch!r} that no node has: {hint}"
+            yield place, f"VM {name!r} refers to switch {vm.switch!r}, which no node has: {hint}"
         elif (
             vm.node
             and vm.node in topology.nodes
@@ -56,8 +58,8 @@ def check_switches(topology: "Topology") -> Iterator[Problem]:
             have = [node for node, has in topology.nodes.items() if vm.switch in has.switches]
             yield (
                 place,
-                f"node {vm.node!r} of VM {name!r} has no switch {vm.switch!r}: "
-                f"give it one, or place the VM on {' or '.join(have)}",
+                f"node {vm.node!r} of VM {name!r} has no switch {vm.switch!r}: add it to the "
+                f"node, or place the VM on {' or '.join(have)}",
             )
 
 
@@ -66,13 +68,13 @@ def _interfaces(topology: "Topology") -> Iterator[Problem]:
         if len(name) > INTERFACE_CHARS_MAX:
             yield (
                 ("networks", name),
-                f"{name!r} is too long for an interface, which is called as its network: "
-                f"use at most {INTERFACE_CHARS_MAX} characters",
+                f"network name {name!r} is too long for an interface name: use at most "
+                f"{INTERFACE_CHARS_MAX} characters",
             )
 
 
 def _particular(topology: "Topology") -> Iterator[tuple[Place, str, str, Nic]]:
-    """Every NIC that has words of its own: where they stand, its node, its network, the words."""
+    """Yield (location, node, network, settings) for each NIC that has its own settings."""
     for node in topology.nodes:
         for network in topology.networks_of(node):
             words = own_words(topology, node, network)
@@ -89,8 +91,8 @@ def _addresses(topology: "Topology") -> Iterator[Problem]:
         if address not in subnet or address in (subnet.network_address, subnet.broadcast_address):
             yield (
                 (*place, "address"),
-                f"{address} is no address of a NIC on {subnet} of {network!r}: "
-                f"choose {subnet[1]} to {subnet[-2]}",
+                f"{address} is not a host address in {subnet} of {network!r}: choose {subnet[1]} "
+                f"to {subnet[-2]}",
             )
         elif address in owners:
             yield (
@@ -101,7 +103,7 @@ def _addresses(topology: "Topology") -> Iterator[Problem]:
 
 
 def _numbers(topology: "Topology") -> Iterator[Problem]:
-    """Jitter within the delay, and a rate where only a rate makes sense."""
+    """Jitter must not exceed the delay, and half duplex needs a rate."""
     places: list[tuple[Place, Wire]] = [
         (("networks", name), network) for name, network in topology.networks.items()
     ]
@@ -113,16 +115,15 @@ def _numbers(topology: "Topology") -> Iterator[Problem]:
         if (wire.jitter or 0) > (wire.delay or 0):
             yield (
                 (*place, "jitter"),
-                f"a jitter of {exact_seconds(wire.jitter or 0)} around a delay of "
-                f"{exact_seconds(wire.delay or 0)} lets packets arrive before they are sent: "
+                f"jitter {exact_seconds(wire.jitter or 0)} exceeds delay "
+                f"{exact_seconds(wire.delay or 0)}, so packets would arrive before they are sent: "
                 "make the delay at least as long",
             )
     for name, network in topology.networks.items():
         if network.duplex == "half" and network.rate is None:
             yield (
                 ("networks", name, "duplex"),
-                f"network {name!r} has no rate that its directions could share: "
-                "add a rate, or leave duplex out",
+                f"network {name!r} is half duplex but has no rate: add a rate, or remove duplex",
             )
 
 
@@ -134,8 +135,8 @@ def _classes(topology: "Topology") -> Iterator[Problem]:
         if network.rate is None:
             yield (
                 place,
-                f"network {name!r} has classes and no rate, and where nothing waits nothing goes "
-                "first: add a rate, or leave classes out",
+                f"network {name!r} has classes but no rate, so they would have no effect: add a "
+                "rate, or remove classes",
             )
             continue
         yield from _mixed(topology, name)
@@ -145,27 +146,28 @@ def _classes(topology: "Topology") -> Iterator[Problem]:
                 if rate is not None and rate > network.rate:
                     yield (
                         (*place, kind, key),
-                        f"the {key} of {kind}, {exact_bit_rate(rate)}, is more than network "
-                        f"{name!r} has: choose at most {exact_bit_rate(network.rate)}",
+                        f"the {key} of {kind}, {exact_bit_rate(rate)}, exceeds the rate of "
+                        f"network {name!r}: choose at most {exact_bit_rate(network.rate)}",
                     )
             if queue.maximum is not None and queue.minimum and queue.minimum > queue.maximum:
                 yield (
                     (*place, kind, "minimum"),
-                    f"the minimum of {kind}, {exact_bit_rate(queue.minimum)}, is more than its "
+                    f"the minimum of {kind}, {exact_bit_rate(queue.minimum)}, exceeds its "
                     f"maximum: choose at most {exact_bit_rate(queue.maximum)}",
                 )
         yield from _sums(topology, name)
 
 
 def _mixed(topology: "Topology", name: str) -> Iterator[Problem]:
-    """A wire goes by priorities or by weights: with both nobody could say who goes first."""
+    """A network uses either priorities or weights; mixing them would leave the order undefined."""
     place: Place = ("networks", name, "classes")
     classes = topology.networks[name].classes
     for kind, queue in classes.items():
         if queue.priority is not None and queue.weight is not None:
             yield (
                 (*place, kind, "weight"),
-                f"{kind} has a priority and a weight, which exclude each other: keep one of them",
+                f"{kind} has both a priority and a weight, which are mutually exclusive: remove "
+                "one",
             )
             return
     by_priority = [kind for kind, queue in classes.items() if queue.priority is not None]
@@ -173,8 +175,8 @@ def _mixed(topology: "Topology", name: str) -> Iterator[Problem]:
     if by_priority and by_weight:
         yield (
             (*place, by_weight[0], "weight"),
-            f"{by_weight[0]} has a weight and {by_priority[0]} a priority on one wire: "
-            "give all classes of a network priorities, or all weights",
+            f"{by_weight[0]} has a weight but {by_priority[0]} has a priority: use either "
+            "priorities or weights for all classes of a network",
         )
 
 
@@ -193,8 +195,8 @@ def _sums(topology: "Topology", name: str) -> Iterator[Problem]:
         if rate is not None and together > rate:
             yield (
                 place,
-                f"the minimums of the classes are {exact_bit_rate(together)} together, but {who} "
-                f"has {exact_bit_rate(rate)}: lower one of them, or raise the rate",
+                f"the class minimums add up to {exact_bit_rate(together)}, but {who} has "
+                f"{exact_bit_rate(rate)}: lower a minimum, or raise the rate",
             )
 
 
@@ -210,22 +212,22 @@ def _site_names(topology: "Topology") -> Iterator[Problem]:
         for name, one in topology.coordinators.items()
     ]
     if topology.san is not None:
-        places.append((("san", "site"), "the san", topology.san.site))
+        places.append((("san", "site"), "the SAN", topology.san.site))
     for place, who, site in places:
         used.add(site)
         if site is not None and site not in topology.sites:
             hint = did_you_mean(site, topology.sites)
-            yield place, f"{who} stands at the unknown site {site!r}: {hint}"
+            yield place, f"{who} refers to unknown site {site!r}: {hint}"
     for name in topology.sites:
         if name not in used:
             yield (
                 ("sites", name),
-                f"nothing stands at site {name!r}: give it a node, or leave it out",
+                f"site {name!r} is empty: place a node there, or remove it",
             )
 
 
 def _heartbeat_rates(topology: "Topology") -> Iterator[Problem]:
-    """In each direction a NIC carries a heartbeat and an answer to each peer in each period."""
+    """Each NIC must carry one heartbeat and one reply per peer and interval, in each direction."""
     beats = _bytes_per_s(topology)
     for name, network in topology.networks.items():
         if topology.role(name) == "None":
@@ -243,7 +245,7 @@ def _heartbeat_rates(topology: "Topology") -> Iterator[Problem]:
         if "heartbeat" in network.classes:
             most = network.classes["heartbeat"].maximum
             place: Place = ("networks", name, "classes", "heartbeat", "maximum")
-            places.append((place, f"the class heartbeat of {name!r}", most))
+            places.append((place, f"the heartbeat class of {name!r}", most))
         for place, who, rate in places:
             if rate is not None and rate < needed:
                 yield place, _too_slow(who, rate, needed)
@@ -262,7 +264,9 @@ def _bytes_per_s(topology: "Topology") -> float:
 
 
 def _pairs_beyond(topology: "Topology", site: str) -> int:
-    """Between how many pairs, on all networks, heartbeats leave this site."""
+    """Count the node pairs, over all cluster networks, whose heartbeats cross this site's WAN
+    link.
+    """
     pairs = 0
     for name in topology.networks:
         if topology.role(name) != "None":
@@ -274,13 +278,15 @@ def _pairs_beyond(topology: "Topology", site: str) -> int:
 
 def _too_slow(who: str, rate: int, needed: int) -> str:
     return (
-        f"{who} has {exact_bit_rate(rate)}, but the heartbeats alone need "
-        f"{exact_bit_rate(needed)}: raise the rate, or let them be sent less often (timing)"
+        f"{who} has {exact_bit_rate(rate)}, but heartbeats alone need {exact_bit_rate(needed)}: "
+        "raise the rate, or increase timing.delay"
     )
 
 
 def _heartbeat_delays(topology: "Topology") -> Iterator[Problem]:
-    """A lease is counted from when a heartbeat was sent: the answer must come before it ends."""
+    """A heartbeat's round trip must be shorter than the lease, which is counted from when it was
+    sent.
+    """
     clocks = topology.clocks
     delay_s = float(topology.properties.get("SameSubnetDelay", clocks.delay_s * 1000)) / 1000
     limit_s = delay_s * int(topology.properties.get("SameSubnetThreshold", clocks.threshold))
@@ -293,9 +299,10 @@ def _heartbeat_delays(topology: "Topology") -> Iterator[Problem]:
             if both_s >= limit_s:
                 yield (
                     _place_of_delay(topology, name, here, there),
-                    f"a heartbeat of {here!r} to {there!r} on {name!r} and its answer take "
-                    f"{exact_seconds(both_s)}, but a route is down after {exact_seconds(limit_s)}: "
-                    "shorten the delays, or lengthen timing",
+                    f"a heartbeat round trip from {here!r} to {there!r} on {name!r} takes "
+                    f"{exact_seconds(both_s)}, but a route is down after "
+                    f"{exact_seconds(limit_s)}: shorten the link delays, or increase timing.delay "
+                    "or timing.threshold",
                 )
                 return
 
@@ -309,7 +316,7 @@ def _delay_s(topology: "Topology", network: str, sender: str, receiver: str) -> 
 
 
 def _place_of_delay(topology: "Topology", network: str, *nodes: str) -> Place:
-    """Where the longest of the delays between two nodes is written."""
+    """Return the location of the largest delay between two nodes."""
     found: list[tuple[float, Place]] = []
     for node in nodes:
         mine = own_words(topology, node, network)

@@ -1,4 +1,4 @@
-"""How a topology writes its names, sizes, rates, times and shares, and writes them back."""
+"""The scalar types of a topology: names, sizes, rates, durations and fractions."""
 
 import re
 from typing import Annotated
@@ -17,25 +17,27 @@ SWITCH_CHARS_MAX = 64
 
 
 def check_name(name: str) -> str:
-    """Return `name` if a lab, node, network or VM may be called so; ValueError says what may."""
+    """Return `name` if it is valid for a lab, node, network or VM. Otherwise raise ValueError."""
     if not re.fullmatch(r"[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?", name):
         raise ValueError(
-            f"{name!r} is no name: use 1 to 32 of a-z, 0-9 and -, with no - at either end"
+            f"invalid name {name!r}: use 1 to 32 of a-z, 0-9 and -, with no - at either end"
         )
     return name
 
 
 def _size(value: object) -> int:
     if isinstance(value, bool) or not isinstance(value, int | str):
-        raise ValueError(f"{value!r} is no size: write it like 1GiB, 512MiB or 4096 (bytes)")
+        raise ValueError(
+            f"invalid size {value!r}: expected a value such as 1GiB, 512MiB or 4096 (bytes)"
+        )
     return parse_size(str(value))
 
 
 def _memory(size_bytes: int) -> int:
     if size_bytes <= 0 or size_bytes % names.PAGE_BYTES:
         raise ValueError(
-            f"{size_bytes} bytes is no memory size: "
-            f"choose a multiple of {names.PAGE_BYTES} above 0, such as 1GiB"
+            f"invalid memory size of {size_bytes} bytes: expected a positive multiple of "
+            f"{names.PAGE_BYTES}, such as 1GiB"
         )
     return size_bytes
 
@@ -43,7 +45,7 @@ def _memory(size_bytes: int) -> int:
 def _seconds(value: object) -> float:
     match = re.fullmatch(r"(\d{1,6}(?:\.\d{1,6})?) ?(ms|s)", str(value))
     if match is None:
-        raise ValueError(f"{value!r} is no time: write it like 1000ms or 1s")
+        raise ValueError(f"invalid duration {value!r}: expected a value such as 1000ms or 1s")
     seconds = float(match[1]) * (0.001 if match[2] == "ms" else 1.0)
     if not 0.02 <= seconds <= 60:
         raise ValueError(f"{value} is out of range: choose 20ms to 60s")
@@ -53,7 +55,7 @@ def _seconds(value: object) -> float:
 def wire_span(value: object) -> float:
     match = re.fullmatch(r"(\d{1,9}(?:\.\d{1,9})?) ?(us|ms|s)", str(value))
     if match is None:
-        raise ValueError(f"{value!r} is no delay: write it like 2ms, 500us or 0.1s")
+        raise ValueError(f"invalid duration {value!r}: expected a value such as 2ms, 500us or 0.1s")
     span_s = round(float(match[1]) * {"us": 1e-6, "ms": 1e-3, "s": 1.0}[match[2]], 9)
     if span_s > SPAN_S_MAX:
         raise ValueError(f"{value} is out of range: choose 0ms to {SPAN_S_MAX:g}s")
@@ -63,19 +65,22 @@ def wire_span(value: object) -> float:
 def wire_rate(value: object) -> int:
     match = re.fullmatch(r"(\d{1,15}(?:\.\d{1,9})?) ?([kMGKi]*(?:bit|B)/s)", str(value))
     if match is None or match[2] not in RATE_UNITS:
-        raise ValueError(f"{value!r} is no rate: write it like 1Gbit/s, 100Mbit/s or 118MB/s")
+        raise ValueError(
+            f"invalid rate {value!r}: expected a value such as 1Gbit/s, 100Mbit/s or 118MB/s"
+        )
     rate = round(float(match[1]) * RATE_UNITS[match[2]])
     if not 1 <= rate <= RATE_BYTES_PER_S_MAX:
         raise ValueError(
-            f"{value} is out of range: choose 8bit/s to {RATE_BYTES_PER_S_MAX // 10**9}GB/s, "
-            "or leave it out"
+            f"{value} is out of range: choose 8bit/s to {RATE_BYTES_PER_S_MAX // 10**9}GB/s, or "
+            "omit it"
         )
     return rate
 
 
 def part_of_rate(value: object, whole_bytes_per_s: int | None) -> object:
-    """As 10% is written of a rate: that rate, as it is written; all else as it was. A share of no
-    rate is None.
+    """Convert a percentage such as `10%` of `whole_bytes_per_s` into rate text.
+
+    Other values are returned unchanged. A percentage of no rate is None.
     """
     match = re.fullmatch(r"(\d{1,3}(?:\.\d{1,9})?) ?%", str(value))
     if match is None:
@@ -88,9 +93,9 @@ def wire_share(value: object) -> float:
     if match is not None:
         share = round(float(match[1]) / (100 if match[2] else 1), 12)
     elif isinstance(value, int | float) and not isinstance(value, bool):
-        share = float(value)  # as 1e-06, or below zero
+        share = float(value)  # such as 1e-06, or a negative number
     else:
-        raise ValueError(f"{value!r} is no share: write it like 1% or 0.01")
+        raise ValueError(f"invalid fraction {value!r}: expected a value such as 1% or 0.01")
     if not 0 <= share < 1:
         raise ValueError(
             f"{value} is out of range: choose 0% to less than 100%, such as 1% or 0.01"
@@ -102,7 +107,7 @@ def _clock(value: object) -> float:
     least, most = CLOCK_RATES
     is_number = isinstance(value, int | float) and not isinstance(value, bool)
     if not is_number or not least <= float(str(value)) <= most:
-        raise ValueError(f"{value!r} is no rate of a clock: choose {least} to {most}")
+        raise ValueError(f"invalid clock rate {value!r}: expected {least} to {most}")
     return float(str(value))
 
 
@@ -110,7 +115,7 @@ def _switch(name: object) -> str:
     text = str(name)
     if not 1 <= len(text) <= SWITCH_CHARS_MAX or not text.isprintable() or text != text.strip():
         raise ValueError(
-            f"{name!r} is no name of a virtual switch: use 1 to {SWITCH_CHARS_MAX} printable "
+            f"invalid virtual switch name {name!r}: use 1 to {SWITCH_CHARS_MAX} printable "
             "characters, with no space at either end"
         )
     return text
@@ -119,7 +124,7 @@ def _switch(name: object) -> str:
 def _processor(name: object) -> str:
     text = str(name)
     if text not in PROCESSORS:
-        raise ValueError(f"{name!r} is no processor: {did_you_mean(text, PROCESSORS)}")
+        raise ValueError(f"unknown processor {name!r}: {did_you_mean(text, PROCESSORS)}")
     return text
 
 
@@ -169,7 +174,7 @@ Rate = Annotated[
     WithJsonSchema(_RATE_SCHEMA),
 ]
 PartOfRate = Annotated[Rate, WithJsonSchema(_PART_OF_RATE_SCHEMA)]
-"""A rate, or a share of another one, which whoever knows that one turns into a rate."""
+"""A rate, or a percentage that the enclosing network converts into a rate."""
 
 Share = Annotated[float, BeforeValidator(wire_share), WithJsonSchema(_SHARE_SCHEMA)]
 ClockRate = Annotated[

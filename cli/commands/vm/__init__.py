@@ -1,4 +1,7 @@
-"""`hvlab vm`: VMs from their creation to their end."""
+"""`hvlab vm`: the VM lifecycle commands.
+
+The submodules add save, storage migration, export and import.
+"""
 
 from typing import Annotated
 
@@ -13,15 +16,19 @@ from cli.session import ApiUrl, Call, Data, Json, Lab, NoWait, Session, examples
 from cli.waiting import until_vm
 from protocol.names import Fill
 from protocol.units import parse_size
-from protocol.workload import parse_workload
+from protocol.workload import WORKLOADS, parse_workload
 
-Name = Annotated[str, typer.Argument(metavar="NAME", help="The VM.")]
+Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the VM.")]
 Compatible = Annotated[
     bool,
-    typer.Option("--compatible", help="Limit it to what all processors of a maker have."),
+    typer.Option(
+        "--compatible",
+        help="Processor compatibility mode: expose only features common to all of the vendor's "
+        "processors.",
+    ),
 ]
 
-vm = typer.Typer(no_args_is_help=True, help="Create, list, change, start, stop and delete VMs.")
+vm = typer.Typer(no_args_is_help=True, help="Create and manage virtual machines.")
 
 
 def wanted(
@@ -40,7 +47,7 @@ def wanted(
     switch: str | None = None,
     compatible: bool = False,
 ) -> Data:
-    """The body that asks for a VM; BadWords where a word of it cannot be meant."""
+    """Build the request body for a new VM. Raises UsageError for invalid or conflicting options."""
     try:
         memory_bytes = parse_size(memory)
         parse_workload(workload)
@@ -48,9 +55,11 @@ def wanted(
     except ValueError as exc:
         raise BadWords(str(exc)) from exc
     if local and (sizes or volume is not None):
-        raise BadWords("--local keeps it off shared storage: leave out --volume and --disk")
+        raise BadWords(
+            "--local cannot be combined with --volume or --disk, which need shared storage"
+        )
     if disk_resource is not None and (local or volume is not None):
-        raise BadWords("--disk-resource is where its files go: leave out --volume and --local")
+        raise BadWords("--disk-resource cannot be combined with --volume or --local")
     body = {
         "name": name,
         "volume": volume,
@@ -70,10 +79,10 @@ def wanted(
 
 
 async def answer(session: Session, name: str, state: str | None, done: str) -> int:
-    """Wait for `state`, if any, and tell how the VM is now."""
+    """Wait for `state`, if given, then print the VM's current state."""
     row = await (until_vm(session, name, state) if state else session.api.get(path("vms", name)))
     where = f" on {row['node']}" if row.get("node") else ""
-    files = f", its files on {row['home']}" if row.get("home") else ""
+    files = f", with its files on {row['home']}" if row.get("home") else ""
     session.show(row, lambda: [f"{name} {done}: {row['state']}{where}{files}."])
     return DONE
 
@@ -91,42 +100,62 @@ async def answer(session: Session, name: str, state: str | None, done: str) -> i
 def create(
     ctx: typer.Context,
     name: Name,
-    memory: Annotated[str, typer.Option(help="How much, such as 1GiB.")],
-    node: Annotated[str | None, typer.Option(help="Where; left out: the best node.")] = None,
+    memory: Annotated[str, typer.Option(help="Memory size, such as 1GiB.")],
+    node: Annotated[
+        str | None, typer.Option(help="Node to run on. Default: chosen automatically.")
+    ] = None,
     workload: Annotated[
-        str, typer.Option(help="What the guest does: NAME:rate=RATE,set=SIZE.")
+        str,
+        typer.Option(
+            help="Guest workload, as NAME:rate=RATE,set=SIZE, such as "
+            "hotspot:rate=50MB/s,set=64MiB."
+        ),
     ] = "idle",
-    fill: Annotated[Fill, typer.Option(help="What its memory holds at first.")] = Fill.RANDOM,
+    fill: Annotated[Fill, typer.Option(help="Initial contents of the VM's memory.")] = Fill.RANDOM,
     seed: Annotated[
-        int | None, typer.Option(help="Determines what the memory holds and the guest writes.")
+        int | None,
+        typer.Option(
+            help="Seed for the memory contents and the guest's writes. Default: chosen by the "
+            "cluster."
+        ),
     ] = None,
     volume: Annotated[
         str | None,
-        typer.Option(help="The shared volume for its files; left out: the one with most room."),
+        typer.Option(
+            help="Shared volume for the VM's files. Default: the one with the most free space."
+        ),
     ] = None,
     disk: Annotated[
         list[str] | None,
-        typer.Option(metavar="SIZE", help="A virtual disk on that volume; may be repeated."),
+        typer.Option(metavar="SIZE", help="Add a virtual disk of this size. Can be repeated."),
     ] = None,
     disk_resource: Annotated[
         str | None,
-        typer.Option(help="Instead of a volume a disk of Available Storage, which moves with it."),
+        typer.Option(
+            help="Store the VM on this disk from Available Storage, which then moves with it, "
+            "instead of on a shared volume."
+        ),
     ] = None,
-    switch: Annotated[str | None, typer.Option(help="The virtual switch that it is on.")] = None,
+    switch: Annotated[
+        str | None, typer.Option(help="Virtual switch to connect the VM to. Default: none.")
+    ] = None,
     compatible: Compatible = False,
     local: Annotated[
-        bool, typer.Option("--local", help="Keep it off shared storage: it stays on its node.")
+        bool,
+        typer.Option(
+            "--local", help="Do not use shared storage. The VM then cannot leave its node."
+        ),
     ] = False,
-    off: Annotated[bool, typer.Option("--off", help="Do not start it.")] = False,
+    off: Annotated[bool, typer.Option("--off", help="Create the VM without starting it.")] = False,
     no_wait: NoWait = False,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Create a VM, start it and wait until it is Online.
+    """Create a VM, start it, and wait until it is Online.
 
-    Where there are shared volumes its files go to one of them: what is not on shared storage is not
-    highly available.
+    If the cluster has shared volumes, the VM's files go on one of them, because a VM outside shared
+    storage is not highly available.
     """
     body = wanted(
         name,
@@ -169,7 +198,7 @@ def list_all(
 def show(
     ctx: typer.Context, name: Name, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
 ) -> None:
-    """Show one VM and what its guest has done."""
+    """Show a VM's configuration and its guest's activity."""
 
     async def command(session: Session) -> int:
         row = await session.api.get(path("vms", name))
@@ -189,17 +218,19 @@ def change(
     compatible: Annotated[
         str,
         typer.Option(
-            metavar="on|off", help="Whether it is limited to what all processors of a maker have."
+            metavar="on|off",
+            help="Processor compatibility mode: expose only features common to all of the "
+            "vendor's processors.",
         ),
     ],
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Change a VM that is off.
+    """Change the settings of a VM that is off.
 
-    One that is compatible migrates to all processors of the same maker. Any other is given all that
-    its node's can do when it starts, and migrates only where that is there, too.
+    In compatibility mode, a VM can migrate to any processor from the same vendor. Otherwise it gets
+    all features of the node on which it starts, and can migrate only to nodes that have them too.
     """
     body = {"compatible": switched(compatible)}
 
@@ -212,13 +243,13 @@ def change(
 
 
 async def turn(session: Session, name: str, word: str, already: str, state: str | None) -> int:
-    """Start or stop a VM; one that is in that state `already` is as was wished."""
+    """Start or stop a VM. Idempotent: the error code `already_code` counts as success."""
     try:
         await session.api.post(path("vms", name, word))
     except Declined as exc:
         if exc.code != already:
             raise
-        return await answer(session, name, state, f"is {already.removeprefix('vm-')} already")
+        return await answer(session, name, state, f"is already {already.removeprefix('vm-')}")
     return await answer(session, name, state, "was started" if word == "start" else "was stopped")
 
 
@@ -231,7 +262,7 @@ def start(
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Start a VM and wait until it is Online; one that runs already is left alone."""
+    """Start a VM and wait until it is Online. Does nothing if it is already running."""
 
     async def command(session: Session) -> int:
         return await turn(session, name, "start", "vm-on", None if no_wait else "Online")
@@ -248,7 +279,7 @@ def stop(
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Turn a VM off and wait until it is Offline; its memory is lost."""
+    """Turn a VM off and wait until it is Offline. Its memory contents are lost."""
 
     async def command(session: Session) -> int:
         return await turn(session, name, "stop", "vm-off", None if no_wait else "Offline")

@@ -1,4 +1,4 @@
-"""`hvlab vm save` and `discard-state`: the memory of a VM in a file, and what becomes of it."""
+"""`hvlab vm save` and `discard-state`: a VM's saved state."""
 
 from typing import Annotated
 
@@ -9,7 +9,7 @@ from cli.paths import path
 from cli.session import ApiUrl, Call, Data, Json, Lab, NoWait, Session, examples, get_runner
 from cli.waiting import VmFailed, until_row
 
-Name = Annotated[str, typer.Argument(metavar="NAME", help="The VM.")]
+Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the VM.")]
 SAVE_S = 600.0
 
 
@@ -21,10 +21,10 @@ def save(
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Save a running VM: its memory goes into a file, and hvlab vm start goes on with that.
+    """Save a running VM's memory to a file. hvlab vm start resumes from it.
 
     The file is in the VM's folder on its volume, where every node can read it. A VM without a
-    volume has it on its node, and goes on there. Its clients wait or give up meanwhile.
+    volume is saved on its node and resumes there. Clients wait or time out while the VM is saved.
     """
 
     async def command(session: Session) -> int:
@@ -32,7 +32,7 @@ def save(
         if not no_wait:
             row = await until_row(session, path("vms", name), _is_over, _so_far, SAVE_S)
             if row["state"] != "Offline":
-                raise VmFailed(f"{name} was not saved and runs on: hvlab events tells why")
+                raise VmFailed(f"{name} was not saved and is still running: see hvlab events")
         word = "was saved" if row["saved"] else "is being saved" if no_wait else "was not saved"
         session.show(row, lambda: [f"{name} {word}: {row['state']} on {row['node']}."])
         return DONE
@@ -41,7 +41,9 @@ def save(
 
 
 def _is_over(row: Data) -> bool:
-    """It is in its file; or it could not be saved, and is wanted on again."""
+    """Return whether the save has finished, or has failed so that the VM's desired state is on
+    again.
+    """
     return bool(row["state"] == "Offline" or row["wish"] == "on")
 
 
@@ -56,7 +58,7 @@ def discard(
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Give up the saved memory of a VM that is off: it starts anew the next time."""
+    """Discard the saved state of a VM that is off. Its next start is a cold start."""
 
     async def command(session: Session) -> int:
         row: Data = await session.api.post(path("vms", name, "discard-state"))

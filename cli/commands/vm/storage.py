@@ -1,4 +1,4 @@
-"""`hvlab vm move-storage`: the files of a running VM, to another volume."""
+"""`hvlab vm move-storage`: storage migration of a running VM."""
 
 from typing import Annotated
 
@@ -18,7 +18,7 @@ def _far(row: Data) -> str:
 
 
 async def _ended(session: Session, name: str, number: int) -> Data:
-    """The move once it is over."""
+    """Show the progress of storage migration `number` and return its final row."""
     said = ""
 
     def is_over(vm: Data) -> bool:
@@ -32,7 +32,7 @@ async def _ended(session: Session, name: str, number: int) -> Data:
         return False
 
     where, stop = path("vms", name), path("vms", name, "cancel-storage-move")
-    row: Data = await follow(session, where, is_over, stop, f"the move of the files of {name}")
+    row: Data = await follow(session, where, is_over, stop, f"the storage migration of {name}")
     moved: Data = row["storage_move"]
     return moved
 
@@ -40,35 +40,34 @@ async def _ended(session: Session, name: str, number: int) -> Data:
 def _told(name: str, row: Data) -> str:
     match row["outcome"]:
         case "completed":
-            return f"The files of {name} are on {row['to']} now, after {row['seconds']:.1f} s."
+            return f"Moved the files of {name} to {row['to']} in {row['seconds']:.1f} s."
         case None:
             return f"The files of {name} are being moved to {row['to']}."
         case how:
-            return f"The move of {name} to {row['to']} {how}: {row['reason'].rstrip('.')}."
+            return f"Storage migration of {name} to {row['to']} {how}: {row['reason'].rstrip('.')}."
 
 
 def move_storage(
     ctx: typer.Context,
-    name: Annotated[str, typer.Argument(metavar="NAME", help="The VM, which runs on.")],
-    to: Annotated[
-        str | None, typer.Option(help="The volume for its files, such as Volume2.")
-    ] = None,
+    name: Annotated[str, typer.Argument(metavar="NAME", help="Name of the VM.")],
+    to: Annotated[str | None, typer.Option(help="Target volume, such as Volume2.")] = None,
     cancel: Annotated[
-        bool, typer.Option("--cancel", help="Leave them where they are; until it is decided.")
+        bool,
+        typer.Option(
+            "--cancel", help="Cancel the running storage migration, unless it has committed."
+        ),
     ] = False,
-    no_wait: Annotated[
-        bool, typer.Option("--no-wait", help="Return once it has begun, not once it is over.")
-    ] = False,
+    no_wait: Annotated[bool, typer.Option("--no-wait", help="Do not wait for completion.")] = False,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Move the virtual disks and the configuration of a running VM to another volume.
+    """Move a running VM's virtual disks and configuration to another volume.
 
-    Ctrl-C cancels it.
+    The VM keeps running. Ctrl-C cancels the move.
     """
     if (to is None) != cancel:
-        raise BadWords("say either --to VOLUME or --cancel")
+        raise BadWords("pass either --to VOLUME or --cancel")
 
     async def command(session: Session) -> int:
         if cancel:

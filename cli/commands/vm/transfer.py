@@ -1,4 +1,4 @@
-"""`hvlab vm export` and `import`: a VM as files, out of a cluster and into another."""
+"""`hvlab vm export` and `import`: copy a VM out of one cluster and into another."""
 
 import json
 from pathlib import PurePath
@@ -13,7 +13,7 @@ from cli.waiting import follow
 from protocol.units import exact_size
 
 FIELDS = ("workload", "fill", "seed", "disks", "compatible", "processor", "saved")
-"""Of what an export says of its VM, those that an import says again."""
+"""The fields of an export's manifest that an import request passes on unchanged."""
 
 
 def _far(row: Data) -> str:
@@ -22,7 +22,10 @@ def _far(row: Data) -> str:
 
 
 async def _ended(session: Session, name: str, number: int, what: str) -> Data:
-    """The export or import once it is over; of an import that failed only the log tells."""
+    """Show the progress of an export or import and return its final row.
+
+    A failed import deletes its VM, so the reason then comes from the event log.
+    """
     said = ""
 
     def is_over(vm: Data) -> bool:
@@ -42,7 +45,7 @@ async def _ended(session: Session, name: str, number: int, what: str) -> Data:
         if exc.code != "unknown-vm":
             raise
         log = await session.api.get("/log", group=name, id=9039, limit=1)
-        reason = log[-1]["text"] if log else f"{name} is gone."
+        reason = log[-1]["text"] if log else f"{name} no longer exists."
         return {"transfer": number, "kind": what, "outcome": "failed", "reason": reason}
     ended: Data = row["transfer"]
     return ended
@@ -51,13 +54,13 @@ async def _ended(session: Session, name: str, number: int, what: str) -> Data:
 def _told(name: str, row: Data) -> str:
     if row["outcome"] == "completed":
         how = "exported to" if row["kind"] == "export" else "imported from"
-        return f"{name} was {how} {row['folder']}, in {row['seconds']:.1f} s."
+        return f"{name} was {how} {row['folder']} in {row['seconds']:.1f} s."
     return f"The {row['kind']} of {name} {row['outcome']}: {row['reason'].rstrip('.')}."
 
 
 async def _show(session: Session, name: str, asked: Data, what: str, no_wait: bool) -> int:
     if no_wait:
-        session.show(asked, lambda: [f"The {what} of {name} has begun."])
+        session.show(asked, lambda: [f"Started the {what} of {name}."])
         return DONE
     row = await _ended(session, name, asked["transfer"], what)
     session.show({"vm": name, **row}, lambda: [_told(name, row)])
@@ -66,23 +69,31 @@ async def _show(session: Session, name: str, asked: Data, what: str, no_wait: bo
 
 def _whole(folder: str) -> str:
     if not PurePath(folder).is_absolute() or ".." in PurePath(folder).parts:
-        raise BadWords(f"{folder!r} is no whole path: say it from the root on, such as /srv/backup")
+        raise BadWords(
+            f"invalid folder {folder!r}: expected an absolute path without '..', such as "
+            "/srv/backup"
+        )
     return str(PurePath(folder))
 
 
 def export(
     ctx: typer.Context,
-    name: Annotated[str, typer.Argument(metavar="NAME", help="The VM, off or saved.")],
-    folder: Annotated[str, typer.Argument(metavar="DIR", help="Where it gets a new folder.")],
+    name: Annotated[
+        str, typer.Argument(metavar="NAME", help="Name of the VM, which must be off or saved.")
+    ],
+    folder: Annotated[
+        str, typer.Argument(metavar="DIR", help="Absolute path of the folder to export into.")
+    ],
     no_wait: NoWait = False,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Copy a VM with its disks and its saved state, if it has one, into DIR/NAME.
+    """Copy a VM, its disks and any saved state into DIR/NAME.
 
-    Its node writes there, so that in a lab of containers DIR is a folder of the node's. The disks
-    are fixed VHDs, which other programs open, too. Ctrl-C cancels it and removes what was copied.
+    The VM's node writes the files, so in a container lab DIR is a path inside that node's
+    container. The disks are fixed VHDs, which other programs can open. Ctrl-C cancels the export
+    and removes the partial copy.
     """
     body = {"folder": _whole(folder)}
 
@@ -95,19 +106,27 @@ def export(
 
 def bring_in(
     ctx: typer.Context,
-    folder: Annotated[str, typer.Argument(metavar="DIR", help="The VM's own folder.")],
-    node: Annotated[str | None, typer.Option(help="Where; left out: the best node.")] = None,
+    folder: Annotated[
+        str, typer.Argument(metavar="DIR", help="Absolute path of the exported VM's folder.")
+    ],
+    node: Annotated[
+        str | None, typer.Option(help="Node to place the VM on. Default: chosen automatically.")
+    ] = None,
     volume: Annotated[
-        str | None, typer.Option(help="The volume for its files; left out: that with most room.")
+        str | None,
+        typer.Option(
+            help="Shared volume for the VM's files. Default: the one with the most free space."
+        ),
     ] = None,
     no_wait: NoWait = False,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Make a VM of what hvlab vm export has left in DIR; it is off, or saved, as it was.
+    """Import a VM from a folder written by hvlab vm export.
 
-    What was saved goes on where the processor has all that it was given.
+    The VM is off or saved, as it was when exported. A saved VM can resume only on a processor that
+    has all the features it started with.
     """
     folder = _whole(folder)
 
@@ -123,7 +142,10 @@ def bring_in(
 
 
 def _said(session: Session, folder: str, name: str) -> dict[str, Any]:
-    """What the folder says of its VM; BadWords if it is none of an export."""
+    """Read an export's manifest into request fields.
+
+    Raises UsageError if `folder` is not an export.
+    """
     file = f"{folder}/{name}.json"
     try:
         told = json.loads(session.read(file))
@@ -131,11 +153,9 @@ def _said(session: Session, folder: str, name: str) -> dict[str, Any]:
         body |= {"name": told["name"], "memory": told["memory_bytes"]}
         body["switch"] = told["switch"] or None
     except (OSError, ValueError, KeyError, TypeError) as exc:
-        raise BadWords(
-            f"{folder} is no folder of an exported VM: {file} cannot be read ({exc})"
-        ) from exc
+        raise BadWords(f"{folder} is not an exported VM: cannot read {file} ({exc})") from exc
     if told["name"] != name:
-        raise BadWords(f"{file} is of VM {told['name']!r}: its folder must have that name")
+        raise BadWords(f"{file} describes VM {told['name']!r}: the folder must have the same name")
     return body
 
 
