@@ -1,1 +1,7 @@
-"""The real cores in one thread: virtual time, a pretended network, seeds, and promises checked."""
+"""Deterministic simulation: the real agent and coordinator cores in one thread, in virtual time.
+
+Start at `cluster.SimCluster`, which connects the event loop (`world`), the network (`net`), the
+store, the witnesses and the simulated processes (`agent`, `coordinator`). `faults` injects faults,
+`invariants` checks every event, `storage` models shared disks, and `runners` implements `hvlab
+sim`.
+"""

@@ -1,4 +1,4 @@
-"""A simulated agent process: the real core, and an edge that acts in the simulated world."""
+"""A simulated agent process: the real `AgentCore` with a simulated I/O layer."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -25,21 +25,21 @@ if TYPE_CHECKING:
     from lab.simulation.node import SimMachine
 
 SOCKET_BUFFER = 100
-"""Datagrams that wait for a frozen agent; more are lost."""
+"""Datagrams that are buffered for a frozen agent; further ones are dropped."""
 
 REDIAL_S = 0.4
 
 
 @dataclass(slots=True)
 class Waiting:
-    """What a frozen process finds when it wakes."""
+    """Calls that queue up while the process is frozen."""
 
     calls: list[tuple[Callable[..., None], tuple[Any, ...]]]
     datagrams: int = 0
 
 
 class SimAgent:
-    """One agent process: the real core, and an edge that acts in the world."""
+    """One incarnation of an agent. Feeds events to its core and executes the resulting actions."""
 
     def __init__(self, machine: "SimMachine", incarnation: Incarnation) -> None:
         self.machine = machine
@@ -94,7 +94,7 @@ class SimAgent:
         if self.disks is not None:
             self._perform.update(self.disks.perform())
 
-    # ---- its life
+    # ---- process lifecycle
 
     def begin(self) -> None:
         self.later(0.01, self._dial)
@@ -105,14 +105,16 @@ class SimAgent:
     def die(self) -> None:
         self.alive = False
         if self._link is not None:
-            self._link[0].close(self._link[1], "the agent is gone")
+            self._link[0].close(self._link[1], "the agent exited")
         self.pulls.die()
         for streams in list(self.streams.values()):
-            streams.close("the other end is gone")
+            streams.close("the peer exited")
 
     def thaw(self) -> None:
-        """Go on with what waited. Half of the time it notices that it slept before it looks at
-        anything else.
+        """Resume the process and run the queued calls.
+
+        With probability 0.5 a Tick comes first, so that the core sees the time jump before any
+        other event.
         """
         self.frozen = False
         if self.disks is not None:
@@ -125,7 +127,9 @@ class SimAgent:
         self._schedule()
 
     def soon(self, call: Callable[..., None], *args: Any) -> None:
-        """Let this process do it: now, when it is thawed, or never."""
+        """Run `call` in this process: now, after the thaw if it is frozen, or never if it is
+        dead.
+        """
         if not self.alive:
             return
         if not self.frozen:
@@ -141,7 +145,7 @@ class SimAgent:
     def later(self, delay_s: float, call: Callable[..., None], *args: Any) -> None:
         self.cluster.world.after(delay_s, self.soon, call, *args)
 
-    # ---- events and time
+    # ---- events and timers
 
     def feed(self, event: Event) -> None:
         if not self.alive:
@@ -153,14 +157,17 @@ class SimAgent:
         for action in self.core.handle(event, self.machine.clock.now):
             perform[type(action)](action)
             if not self.alive:
-                return  # a crash may come between any two actions
+                return  # a crash can happen between any two actions
         self._schedule()
 
     def datagram(self, network: NetworkName, message: Any) -> None:
         self.soon(self._beat, network, message)
 
     def _beat(self, network: NetworkName, message: Any) -> None:
-        """There are many of them, and none makes the core want its next Tick sooner."""
+        """Handle a heartbeat.
+
+        Skips rescheduling: heartbeats are frequent and never make the next Tick earlier.
+        """
         event = events.BeatReceived(network, message)
         for action in self.core.handle(event, self.machine.clock.now):
             self._perform[type(action)](action)
@@ -201,7 +208,7 @@ class SimAgent:
         self.feed(events.MessageReceived(message))
 
     def control_end(self) -> End:
-        """An end for a link that is being made; what comes in is this process's to do."""
+        """Create this agent's end of a new control link; its callbacks run in this process."""
         holder: list[Link] = []
         end = End(
             self.node,
@@ -233,10 +240,11 @@ class SimAgent:
         if self._link is not None:
             link, end = self._link
             link.close(end, action.reason)
-            # What the core says now it says to nobody; it hears of the end when its turn is over.
+            # Messages sent from here on are dropped. The core gets LinkDown after the current
+            # event.
             self.cluster.world.after(0.0, self.soon, self.unlinked, link, action.reason)
 
-    # ---- node
+    # ---- membership and witness
 
     def _persist(self, action: actions.Persist) -> None:
         self.cluster.checker.persisted(self.node, self.machine.disk, action.record)
@@ -298,7 +306,7 @@ class SimAgent:
         witness.newest_copy(self.node, lambda answer: self.soon(answered, answer))
 
     def _rejoin(self, action: actions.Rejoin) -> None:
-        self.cluster.tell(f"{self.incarnation} is out: {action.reason}")
+        self.cluster.tell(f"{self.incarnation} must rejoin: {action.reason}")
         self.machine.kill()
         self.cluster.world.after(0.2, self.machine.start)
 
@@ -319,7 +327,7 @@ class SimAgent:
     def _connect(self, action: actions.Connect) -> None:
         worker = self.vms.worker(action.vm)
         if worker is None:
-            gone = events.PeerLost(action.attempt, f"{action.vm} is gone from this node")
+            gone = events.PeerLost(action.attempt, f"{action.vm} is no longer on this node")
             self.later(0.01, self.feed, gone)
             return
         streams = SourceStreams(self, action.attempt, worker)
@@ -358,7 +366,7 @@ class SimAgent:
         if isinstance(streams, TargetStreams) and order.target.incarnation == self.incarnation:
             streams.greeted(order, network, source, turn)
             return
-        refused = "the target refused the greeting"
+        refused = "the target rejected the handshake"
         self.cluster.world.after(0.002, source.agent.soon, source.refused, refused, turn)
 
     def _digest(self, action: actions.DigestMemory) -> None:
@@ -383,7 +391,7 @@ class SimAgent:
             self.feed(events.StorageDone(action.attempt))
 
     def _close_storage(self, _: actions.CloseStorage) -> None:
-        """The disks of this lab are opened and closed by words alone."""
+        """Do nothing: simulated disks need no closing."""
 
     def _close_attempt(self, action: actions.CloseAttempt) -> None:
         self.pulls.close(action.attempt)

@@ -1,5 +1,5 @@
-"""A whole cluster in one thread: real cores, simulated machines, network and store, and a checker
-that watches.
+"""A whole cluster in one thread: the real cores on simulated machines, with a simulated network and
+store and an invariant checker.
 """
 
 import collections
@@ -52,46 +52,49 @@ WITNESS_OF = {
     QuorumMode.NODE_AND_SHARE: SHARE,
     QuorumMode.DISK_ONLY: DISK,
 }
-"""The witness that each mode of quorum has in a simulated lab."""
+"""The witness of each quorum mode."""
 
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """What a simulated lab is made of; the defaults are a calm one."""
+    """Configuration of a simulated cluster.
+
+    The defaults have no message loss and no clock drift.
+    """
 
     nodes: tuple[str, ...] = ("node1", "node2", "node3")
     spares: tuple[str, ...] = ()
-    """Nodes that run and belong to no cluster until somebody lets them join."""
+    """Nodes that run but are not cluster members until an operator adds them."""
 
     networks: tuple[str, ...] = ("lan",)
     timing: Timing = Timing(2.0, 3)
     rates: tuple[float, ...] = ()
-    """How fast each node's clock runs, and after those the coordinators'; 1.0 where nothing is
-    said.
-    """
+    """Clock rate of each node, then of each coordinator. Missing entries are 1.0."""
 
     weather: Weather = field(default_factory=Weather)
     trouble: Trouble = HONEST
     pages_per_s: float = 40.0
-    """How many pages a migration sends."""
+    """Migration throughput."""
 
     is_coded: bool = False
-    """Every message becomes bytes on its way, as in a real lab; that takes its time."""
+    """Encode and decode every message, as a real lab does. This slows the simulation."""
 
     mode: QuorumMode = QuorumMode.NODE_MAJORITY
     personality: Personality = Personality.R2008
     homes: tuple[str, str] = ("c1", "c2")
-    """On whose NICs the two coordinators live: a node's, or those of a host of its own."""
+    """The host of each of the two coordinators: a node, whose NICs it shares, or a dedicated
+    host.
+    """
 
     luns: int = 0
-    """How many disks all nodes share."""
+    """Number of shared disks."""
 
     processors: tuple[str, ...] = ()
-    """Which one each node has; the usual one where nothing is said."""
+    """Processor model of each node. Missing entries get the default model."""
 
 
 class SimCluster:
-    """Joins everything, and lets whoever hurts it or looks at it in."""
+    """All parts of a simulated cluster; the entry point for faults, scenarios and tests."""
 
     def __init__(self, seed: int, setting: Setting | None = None) -> None:
         self.setting = setting or Setting()
@@ -112,10 +115,13 @@ class SimCluster:
         self.disk_history = DiskHistory(self.world)
         self.saved = SavedFiles()
         self.held_up: collections.Counter[str] = collections.Counter()
-        """How much has waited for a frozen process, by its place."""
+        """Number of calls delayed by a freeze, by node or coordinator name.
+
+        The key "pages" counts sends at reduced bandwidth.
+        """
 
         self.steps: dict[AttemptId, Step] = {}
-        """The newest step that each attempt has reached."""
+        """The latest step that each attempt has reached."""
 
         self.past_pause: set[AttemptId] = set()
         self.on_step: list[Callable[[Step, AttemptId], None]] = []
@@ -148,14 +154,14 @@ class SimCluster:
         return self._checks
 
     def ledger_of(self, worker: SimWorker) -> Ledger | None:
-        """Of a copy that lives."""
+        """Return the ledger of a live worker, or None."""
         for machine in self.machines.values():
             if machine.agent is not None and worker in machine.workers:
                 return machine.agent.vms.ledger(worker.vm)
         return None
 
     def _has_key(self, disk: DiskId, life: str) -> bool:
-        """Whether that life of a node could still write to the disk."""
+        """Return whether the incarnation is running and still has a key registered on the disk."""
         for machine in self.machines.values():
             agent = machine.agent
             if agent is not None and agent.incarnation == life and agent.disks is not None:
@@ -166,11 +172,14 @@ class SimCluster:
 
     @property
     def hosts(self) -> list[str]:
-        """Everything that has NICs: the machines, and the hosts of coordinators."""
+        """Everything that has NICs: the nodes and the coordinators' hosts."""
         return list(dict.fromkeys([*self.machines, *self.setting.homes]))
 
     def address(self, node: NodeName, network: NetworkName) -> str:
-        """Where `node` is on `network`: the host's part is its place among the nodes."""
+        """Return the IP address of `node` on `network`.
+
+        The last octet is the node's position, from 1.
+        """
         host = self._names.index(node) + 1
         return f"10.0.{self.networks.index(network)}.{host}"
 
@@ -193,10 +202,12 @@ class SimCluster:
 
         return receive
 
-    # ---- its life
+    # ---- lifecycle
 
     def start(self, coordinator: str = "c1") -> None:
-        """Machines and a coordinator, a cluster formed of all but the spares, its first view."""
+        """Start one coordinator and all machines, form a cluster of all nodes but the spares, and
+        run until the first view is committed.
+        """
         self.coordinators[coordinator].start()
         for machine in self.machines.values():
             machine.start()
@@ -215,19 +226,25 @@ class SimCluster:
                 self.ask(form)
             elif not self.checker.complaints():
                 return
-        raise AssertionError(f"the cluster was not formed: {self.checker.complaints()}")
+        raise AssertionError(f"the cluster did not form: {self.checker.complaints()}")
 
     def run(self, seconds: float) -> None:
         self.world.run(self.world.now + seconds)
 
     def settle(self, within_s: float) -> list[str]:
-        """Run until all is well, but no longer than that; what is not well by then."""
+        """Run until the cluster has recovered, for at most `within_s`.
+
+        Return the remaining problems.
+        """
         until_s = self.world.now + within_s
         self.world.run_while(lambda: bool(self.checker.complaints()), until_s)
         return self.checker.complaints()
 
     def ask(self, request: Request, answered: Callable[[Response], None] | None = None) -> bool:
-        """An operator asks whoever leads; False if nobody is there to be asked."""
+        """Submit an operator request, to the leader if it runs.
+
+        Return False if no coordinator is running and unfrozen.
+        """
         for name in sorted(self.coordinators, key=lambda name: name != self.leader):
             process = self.coordinators[name].process
             if process is not None and not process.frozen:
@@ -236,42 +253,49 @@ class SimCluster:
         return False
 
     def holder(self, witness: Witness | None) -> str:
-        """The node that holds the witness; empty if nobody does."""
+        """Return the node that holds the witness, or "" if none does."""
         if witness is None:
             return ""
         record = self.witnesses[witness.path].record
         return "" if record is None or not record.holder else str(record.node)
 
     def unjoined(self) -> list[NodeName]:
-        """Nodes that the cluster does not know."""
+        """Return the nodes that have no row in the store."""
         return [node for node in self.machines if self.truth.get(f"node/{node}").value is None]
 
     def start_a_coordinator(self, name: str) -> None:
-        """Somebody looks after the coordinators: one runs, unless it was just killed; two only if
-        asked for.
+        """Start coordinator `name` unless a coordinator is already running, as a supervisor
+        would.
         """
         if all(place.process is None for place in self.coordinators.values()):
             self.coordinators[name].start()
 
     @property
     def leader(self) -> str:
-        """Who took the newest term."""
+        """The coordinator that took the latest term."""
         row = self.truth.get("term")
         return "c1" if row.value is None else str(row.value["leader"])
 
-    # ---- what the parts tell each other
+    # ---- hooks for the simulated processes
 
     def wire(self, message: Message) -> Message:
-        """What the other end gets of `message`."""
+        """Return `message` as the receiver gets it: after a codec round trip, if that is
+        enabled.
+        """
         if not self.setting.is_coded:
             return message
         arrives = decode(encode(message))
         if arrives != message:
-            raise Violation("I31", f"what was sent is not what arrives: {message} and {arrives}")
+            raise Violation(
+                "I31", f"a message changed in the codec: sent {message}, received {arrives}"
+            )
         return arrives
 
     def dial(self, agent: SimAgent, nth: int) -> None:
-        """Connect an agent to one coordinator after the other, on one network after the other."""
+        """Make the agent's `nth` connection attempt.
+
+        Attempts cycle through the coordinators, then the networks.
+        """
         names = sorted(self.coordinators)
         place = self.coordinators[names[nth % len(names)]]
         network = self.networks[nth // len(names) % len(self.networks)]
@@ -297,7 +321,9 @@ class SimCluster:
         agent.soon(agent.linked, link, mine)
 
     def wire_now(self) -> float:
-        """How many pages a second the wires take, for somebody who has some to send."""
+        """Return the current throughput in pages per second, and count the send if bandwidth is
+        limited.
+        """
         if self.pages_per_s < self.setting.pages_per_s:
             self.held_up["pages"] += 1
         return self.pages_per_s
@@ -312,13 +338,13 @@ class SimCluster:
         return self.checker.attempt_of(vm)
 
     def reached(self, step: Step, attempt: AttemptId | None) -> None:
-        """An attempt has come to a step: the moment for whoever waits for it."""
+        """Record that an attempt has reached `step` and call the `on_step` hooks."""
         if attempt is None or self.steps.get(attempt) is step:
             return
         self.steps[attempt] = step
         if step is Step.PAUSE:
             self.past_pause.add(attempt)
-        self.detail(f"attempt {attempt} reaches {step.value}")
+        self.detail(f"attempt {attempt}: {step.description} ({step.value})")
         for call in list(self.on_step):
             call(step, attempt)
 
@@ -331,11 +357,11 @@ class SimCluster:
 
 
 Watched = Callable[[SimCluster], None]
-"""Is given a new cluster before it lives."""
+"""A hook that receives a new cluster before it starts."""
 
 
 def unwatched(_: SimCluster) -> None:
-    """Nobody looks on."""
+    """Do nothing; the default `ClusterHook`."""
 
 
 def _ignore(_: object) -> None:

@@ -1,5 +1,5 @@
-"""A simulated coordinator: the real core, its own way to the store, and a process that may die,
-stop or have a rival.
+"""A simulated coordinator: the real `CoordinatorCore` in a process that can be killed, frozen or
+deposed.
 """
 
 import functools
@@ -22,11 +22,11 @@ if TYPE_CHECKING:
 
 ROWS_MAX = 1_000_000
 RESTART_S = 5.0
-"""After which a coordinator that ended by itself is started again, if none runs."""
+"""Delay before a deposed coordinator is restarted, if no other is running by then."""
 
 
 class SimCoordinator:
-    """The place of a coordinator: its name, its home and its store stay when its process dies."""
+    """What outlives a coordinator process: its name, host, clock and store client."""
 
     def __init__(
         self, cluster: "SimCluster", name: str, home: str, clock: Clock, store: SimStore
@@ -38,7 +38,7 @@ class SimCoordinator:
         self.store = store
         self.process: CoordinatorProcess | None = None
         self.wall_set_s = 0.0
-        """By how much somebody has set its host's wall clock; its next life goes by that."""
+        """Offset applied to the host's wall clock. Takes effect when the process next starts."""
 
     def start(self) -> None:
         if self.process is None:
@@ -62,7 +62,7 @@ class SimCoordinator:
 
 
 class CoordinatorProcess:
-    """One life of a coordinator."""
+    """One run of a coordinator. Feeds events to its core and executes the resulting actions."""
 
     def __init__(self, place: SimCoordinator) -> None:
         self.place = place
@@ -95,7 +95,7 @@ class CoordinatorProcess:
             actions.PublishProgress: self._publish,
         }
 
-    # ---- its life
+    # ---- process lifecycle
 
     def begin(self) -> None:
         self._do(self.core.begin(self.place.clock.now))
@@ -103,7 +103,7 @@ class CoordinatorProcess:
     def die(self) -> None:
         self.alive = False
         for link, end in self._links.values():
-            link.close(end, "the coordinator is gone")
+            link.close(end, "the coordinator exited")
 
     def thaw(self) -> None:
         self.frozen = False
@@ -121,7 +121,7 @@ class CoordinatorProcess:
         else:
             call(*args)
 
-    # ---- events and time
+    # ---- events and timers
 
     def feed(self, event: Event) -> None:
         if self.alive:
@@ -130,14 +130,14 @@ class CoordinatorProcess:
     def _do(self, orders: Any) -> None:
         for action in orders:
             if not self.alive:
-                return  # a crash may come between any two actions
+                return  # a crash can happen between any two actions
             self._perform[type(action)](action)
         if self.core.deposed:
             self.cluster.world.after(0.5, self.exit)
         self._schedule()
 
     def exit(self) -> None:
-        """Deposed, it is of no more use: its program ends by itself."""
+        """Exit after being deposed, as the real program does."""
         if self.alive and not self.frozen:
             self.cluster.tell(f"{self.place.name} is deposed and exits")
             self.place.process = None
@@ -159,7 +159,7 @@ class CoordinatorProcess:
     # ---- agents
 
     def accept(self, end: End) -> None:
-        """A link to an agent stands; nothing is said of it before the agent speaks."""
+        """Accept a connection from an agent. The core learns of it with the first message."""
         self._last_link += 1
         link = LinkId(self._last_link)
         end.receive = functools.partial(self.soon, self._heard, link)
@@ -200,9 +200,9 @@ class CoordinatorProcess:
             answered(action.response)
 
     def _publish(self, _: actions.PublishProgress) -> None:
-        """Nobody watches a simulated console."""
+        """Do nothing: the simulation has no progress subscribers."""
 
-    # ---- the store
+    # ---- store
 
     def _take_term(self, action: actions.TakeTerm) -> None:
         told = functools.partial(self._term_taken, action.work)

@@ -1,9 +1,8 @@
-"""A simulated VM worker: a handful of pages, a guest that makes a wave in them, and the rule that
-stops it.
+"""A simulated VM worker: a few pages, a guest that runs the wave workload, and the lease check.
 
-Nothing is stepped while nobody looks: what a guest has done follows from how long it might run.
-Page 0 holds the steps it has made; after `s` steps over `n` pages, page `i` holds `s // n`, and one
-more if the wave's crest has passed it.
+The guest is evaluated lazily: `advance` computes its steps from how long it was allowed to run.
+Page 0 holds the step count. After `s` steps over `n` data pages each holds `s // n`, and the first
+`s % n` of them hold one more.
 """
 
 from collections.abc import Callable, Sequence
@@ -16,13 +15,13 @@ from protocol.names import PAGE_BYTES, AttemptId, Epoch, Hold, Incarnation, VmNa
 
 @dataclass(slots=True)
 class LeasePage:
-    """What an agent shares with its workers; it outlives neither."""
+    """The lease expiry that an agent shares with its workers. Each incarnation has its own."""
 
     end_s: float = 0.0
 
 
 def wave_is_whole(pages: Sequence[int]) -> bool:
-    """Whether every page is what the steps on page 0 make of it."""
+    """Return whether every page matches the step count on page 0."""
     rounds, position = divmod(pages[0], len(pages) - 1)
     return pages[1 : position + 1] == [rounds + 1] * position and pages[position + 1 :] == [
         rounds
@@ -30,8 +29,9 @@ def wave_is_whole(pages: Sequence[int]) -> bool:
 
 
 class SimWorker:
-    """One copy of a VM on one machine. It runs only while `agent.holds.may_run` says so, on its own
-    clock.
+    """One copy of a VM on one machine.
+
+    It runs only while `may_run` allows it, by that machine's clock.
     """
 
     __slots__ = (
@@ -90,29 +90,32 @@ class SimWorker:
         self.frozen = False
         self.running = False
         self.is_cold = True
-        """It starts from nothing, not from pages that travelled or were saved."""
+        """True if it boots from scratch and not from migrated or saved pages."""
 
         self.is_restored = False
-        """Its pages were saved."""
+        """True if its pages came from a saved state."""
 
         self.attempt: AttemptId | None = None
-        """The attempt whose pages fill it; None once it has run here."""
+        """The attempt that fills its pages; None once it has run here."""
 
         self.begins: Callable[[SimWorker], None] = _nothing
-        """The checker's ear: called when the guest begins to run, or to run again."""
+        """Checker hook, called when the guest starts or resumes."""
 
         self.stops: Callable[[SimWorker], None] = _nothing
-        """Called when it makes no more steps, but for a lease that ends while nobody looks."""
+        """Called when the guest stops. A lease expiry is noticed only at the next `advance`."""
 
         self.on_begin: Callable[[], None] | None = None
-        """The agent waits to be told of the first step."""
+        """One-shot agent hook, called when the guest next starts running."""
 
         self.missing = 0
-        """Pages that have not come yet, as bits; `on_missing` hears before which one it stands."""
+        """Bitmask of pages that have not arrived.
+
+        `on_missing` gets the page that the guest blocks on.
+        """
 
         self.on_missing: Callable[[int], None] = _nothing
         self.origin: SimWorker | None = None
-        """Who has what is missing."""
+        """The post-copy source, which has the missing pages."""
 
         self.ran_to = world.now
         self.owed = 0.0
@@ -123,7 +126,9 @@ class SimWorker:
 
     @property
     def memory(self) -> list[int]:
-        """The pages as the guest finds them: it waits for one that is missing."""
+        """The pages as the guest sees them: it blocks on a missing page, so it gets the
+        source's.
+        """
         if self.origin is None:
             return self.pages
         return [
@@ -137,18 +142,19 @@ class SimWorker:
         )
 
     def is_running(self) -> bool:
-        """Whether it makes steps at this very moment."""
+        """Return whether the guest is executing at this instant."""
         return self.running and self.may_run()
 
     def might_run(self) -> bool:
-        """Whether nothing but its own sleep keeps it from making a step: it has no hold, and its
-        lease lasts on its own clock.
+        """Return whether the guest could run if its process were not frozen: it has no pause
+        reason, and its lease is valid by its own clock.
         """
         return self.alive and may_run(self.holds, self.lease.end_s, self.clock.now)
 
     def advance(self) -> None:
-        """Do what the guest has done since the last look; a lease that has ended meanwhile stopped
-        it in time.
+        """Apply the steps made since the last call.
+
+        If the lease expired meanwhile, count only up to then.
         """
         now = self.world.now
         if self.running:
@@ -165,7 +171,7 @@ class SimWorker:
         self.ran_to = now
 
     def _reachable(self, count: int) -> int:
-        """How many steps come before the next missing page."""
+        """Return how many of `count` steps can be made before the first missing page."""
         size = len(self.pages) - 1
         for done in range(count):
             page = 1 + (self.pages[0] + done) % size
@@ -193,7 +199,9 @@ class SimWorker:
         self.dirty |= 1
 
     def look(self) -> None:
-        """An instruction boundary: begin to run, or stop, as the holds and the lease say now."""
+        """Start or stop the guest according to its pause reasons and lease, as at an instruction
+        boundary.
+        """
         self.advance()
         if not self.running and self.may_run():
             self.running = True
@@ -204,7 +212,7 @@ class SimWorker:
                 tell()
 
     def obey(self, epoch: Epoch, holds: Hold) -> None:
-        """New holds take effect at an instruction boundary: now."""
+        """Apply a new epoch and pause reasons immediately."""
         self.advance()
         self.epoch, self.holds = epoch, holds
         if holds:
@@ -213,7 +221,7 @@ class SimWorker:
             self.look()
 
     def slow(self, share: float) -> None:
-        """From now on it loses that share of its time."""
+        """Take `share` (0 to 1) of the guest's CPU time from now on."""
         self.advance()
         self.throttle = share
 
@@ -226,7 +234,7 @@ class SimWorker:
         self.frozen = False
         self.ran_to = self.world.now
         if self.running:
-            # Stopped in the middle of its run; whether it may go on is seen before the next step.
+            # It was frozen while running, so it must check the lease before its next step.
             self._stop()
             self.look()
 

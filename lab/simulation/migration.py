@@ -1,8 +1,8 @@
-"""The data plane of simulated migrations: pages travel in pieces, after they were protected and
-before they are told of.
+"""The data plane of a simulated pre-copy migration.
 
-A piece holds what a page is when it is copied, which may be later than it was protected: a page
-that was written in between is dirty again and travels once more.
+A round clears the dirty bits, sends the pages in chunks and then reports to the core. A chunk has
+the content at the time it is copied, which can be later than the clearing. A page written in
+between is dirty again and is sent again.
 """
 
 import hashlib
@@ -27,19 +27,19 @@ if TYPE_CHECKING:
     from lab.simulation.agent import SimAgent
 
 DIAL_S = 1.0
-"""After which a connection that gets no answer is tried on the next network."""
+"""Connection timeout, after which the next network is tried."""
 
 AGAIN_S = 0.2
-"""After which a source whose connection broke tries all networks once more."""
+"""Delay before a reconnecting source tries all networks again."""
 
 PIECES = 4
-"""In how many pieces a round travels."""
 
 
 @dataclass(frozen=True, slots=True)
 class Piece:
-    """Some pages of a round, with what was on them when they were copied. One without any ends
-    the round, as the batch END does.
+    """Some pages of a round, as (index, content).
+
+    An empty chunk ends the round, like the END batch.
     """
 
     round: int
@@ -47,7 +47,10 @@ class Piece:
 
 
 def digest(worker: SimWorker, verify: Verify, missing: int = 0) -> bytes:
-    """Of its pages but the `missing`, which are bits."""
+    """Hash the worker's pages, except those in the bitmask `missing`.
+
+    Empty if verification is off.
+    """
     if verify is Verify.OFF:
         return b""
     pages = [None if missing >> page & 1 else content for page, content in enumerate(worker.pages)]
@@ -55,7 +58,7 @@ def digest(worker: SimWorker, verify: Verify, missing: int = 0) -> bytes:
 
 
 def protect(worker: SimWorker) -> int:
-    """The pages written since the last time, as bits; from now on the next ones are gathered."""
+    """Return the dirty bitmask and clear it."""
     taken, worker.dirty = worker.dirty, 0
     return taken
 
@@ -65,7 +68,7 @@ def numbers(mask: int) -> list[int]:
 
 
 class Streams:
-    """Both connections of one attempt at one end: the conversation, and the pages."""
+    """One end of an attempt's two connections: the control stream and the page stream."""
 
     def __init__(self, agent: "SimAgent", attempt: AttemptId, worker: SimWorker) -> None:
         self.agent = agent
@@ -78,17 +81,17 @@ class Streams:
         self._data: tuple[Link, End] | None = None
 
     def join(self, network: NetworkName, other: "Streams") -> None:
-        """Both connections stand."""
+        """Open both connections between this end and `other`."""
         net = self.agent.cluster.net
-        for name in ("_talk", "_data"):
-            mine, theirs = self._end(name), other._end(name)
-            link = Link(net, network, mine, theirs)
-            setattr(self, name, (link, mine))
-            setattr(other, name, (link, theirs))
+        mine, theirs = self._end(self.heard), other._end(other.heard)
+        link = Link(net, network, mine, theirs)
+        self._talk, other._talk = (link, mine), (link, theirs)
+        mine, theirs = self._end(self.landed), other._end(other.landed)
+        link = Link(net, network, mine, theirs)
+        self._data, other._data = (link, mine), (link, theirs)
         self.stands = other.stands = True
 
-    def _end(self, name: str) -> End:
-        heard = self.heard if name == "_talk" else self.landed
+    def _end(self, heard: Callable[[Any], None]) -> End:
         return End(self.agent.node, self._later(heard), self._later(self.broken))
 
     def _later(self, call: Callable[[Any], None]) -> Callable[[Any], None]:
@@ -112,19 +115,22 @@ class Streams:
             self.agent.feed(events.PeerSaid(self.attempt, message))
 
     def landed(self, piece: Piece) -> None:
-        """Pages came in; only a target expects them."""
+        """Handle incoming pages. Only the target receives any."""
 
     def broken(self, reason: str) -> None:
         if self.is_open:
             self.part(reason)
             self.agent.feed(CopyBroke(self.attempt, reason))
 
-    def close(self, reason: str = "the other end closed the migration") -> None:
+    def close(self, reason: str = "the peer closed the migration") -> None:
         self.is_open = False
         self.part(reason)
 
     def part(self, reason: str) -> None:
-        """Nothing of these connections is heard any more; they may be made again."""
+        """Close both connections and ignore what is still in flight on them.
+
+        They can be reopened.
+        """
         self.stands = False
         self.turn += 1
         for stream in (self._talk, self._data):
@@ -133,23 +139,25 @@ class Streams:
 
 
 class SourceStreams(Streams):
-    """The end that has the guest."""
+    """The source's end."""
 
     again: Reconnect | None = None
-    """The connection has broken before, and the rest of that round is due."""
+    """The latest reconnect action, which names the interrupted round; None if nothing has
+    broken.
+    """
 
     _number = -1
-    """Of the newest round."""
+    """Number of the latest round."""
 
     @property
     def progress(self) -> tuple[int, float] | None:
-        """The round under way, and how much of it was sent; None before the first."""
+        """The current round and the fraction of it that was sent; None before the first round."""
         if self._number < 0:
             return None
         return self._number, sum(map(len, self._pieces)) / max(1, len(self._todo))
 
     def connect(self, order: actions.Connect) -> None:
-        """S4: try the networks in their order."""
+        """Connect to the target, trying the networks in order."""
         self._order = order
         self._number, self._sent_in = -1, -1
         self._todo: list[int] = []
@@ -157,8 +165,8 @@ class SourceStreams(Streams):
         self._try(order, 0, self.turn)
 
     def reconnect(self, again: Reconnect) -> None:
-        """Over the networks in their order, and the one that broke last of all, until it stands."""
-        self.part("the source connects again")
+        """Retry until connected, trying the networks in order but the one that failed last."""
+        self.part("the source is reconnecting")
         self.again = again
         networks = sorted(self._order.networks, key=lambda network: network == again.broken)
         self._try(replace(self._order, networks=tuple(networks)), 0, self.turn)
@@ -168,7 +176,7 @@ class SourceStreams(Streams):
             return
         if index == len(order.networks):
             if self.again is None:
-                self.refused("no network leads to the target", turn)
+                self.refused("the target is unreachable on all networks", turn)
             else:
                 self.agent.later(AGAIN_S, self._try, order, 0, turn)
             return
@@ -242,7 +250,7 @@ class SourceStreams(Streams):
             takes_s = len(piece) / min(self._pages_per_s, self.agent.cluster.wire_now())
             self.agent.later(takes_s, self._go_on, number, todo, done + len(piece), began, verify)
             return
-        # A sample is hashed sooner than pages land, so the device state overtakes them.
+        # Hashing a sample is faster than the pages in flight, so the device state overtakes them.
         slowest_s = self.agent.cluster.net.weather.delay_s[1]
         self.send(Piece(number, ()), slowest_s if verify is Verify.SAMPLED else 0.0)
         self.worker.advance()
@@ -265,7 +273,7 @@ class SourceStreams(Streams):
 
 @dataclass(slots=True)
 class Arrived:
-    """How much of a round is here."""
+    """How much of a round has arrived."""
 
     pages: int = 0
     pieces: int = 0
@@ -273,7 +281,9 @@ class Arrived:
 
 @dataclass(frozen=True, slots=True)
 class Brought:
-    """The pieces of each round that had come in one turn of the source."""
+    """The number of chunks received in each round, as of one connection generation of the
+    source.
+    """
 
     turn: int
     pieces: dict[int, int]
@@ -281,14 +291,14 @@ class Brought:
 
 @dataclass(slots=True)
 class Expected:
-    """What a source must show to be let in."""
+    """The reservation that a source must match, and what has arrived for it."""
 
     order: actions.Reserve
     rounds: dict[int, Arrived] = field(default_factory=dict)
 
 
 class TargetStreams(Streams):
-    """The end that gets the guest."""
+    """The target's end."""
 
     def __init__(self, agent: "SimAgent", order: actions.Reserve, worker: SimWorker) -> None:
         super().__init__(agent, order.attempt, worker)
@@ -301,12 +311,12 @@ class TargetStreams(Streams):
     def greeted(
         self, order: actions.Connect, network: NetworkName, source: SourceStreams, turn: int
     ) -> None:
-        """A source knocks, on all its connections at once."""
+        """Handle the source's handshake, for both connections at once."""
         world, again = self.agent.cluster.world, source.again
         if source.turn != turn or source.stands or not source.is_open:
-            return  # it has left again
+            return  # the source has abandoned this handshake
         if not (self.admits(order) if again is None else self._admits_again(order)):
-            refused = "the target refused the greeting"
+            refused = "the target rejected the handshake"
             world.after(0.002, source.agent.soon, source.refused, refused, turn)
             return
         self.is_taken, self.awaits = True, False
@@ -322,12 +332,12 @@ class TargetStreams(Streams):
         if not self.is_taken or not self._knows(order):
             return False
         if not self.awaits:
-            self.agent.feed(CopyBroke(self.attempt, "the source has connected again"))
+            self.agent.feed(CopyBroke(self.attempt, "the source reconnected"))
         return self.awaits and self.is_open
 
     def await_source(self) -> None:
-        """The machine keeps the place: the source may come again."""
-        self.part("the target waits for another connection")
+        """Drop the connections but keep the reservation, so that the source can reconnect."""
+        self.part("the target is waiting for a reconnect")
         self.awaits = True
 
     def part(self, reason: str) -> None:
@@ -337,7 +347,9 @@ class TargetStreams(Streams):
         super().part(reason)
 
     def admits(self, order: actions.Connect) -> bool:
-        """Whether the source that connects is the one this place was made for."""
+        """Return whether this is the first connection and comes from the source that the
+        reservation is for.
+        """
         return not self.is_taken and self._knows(order)
 
     def _knows(self, order: actions.Connect) -> bool:
@@ -363,7 +375,7 @@ class TargetStreams(Streams):
 
 
 def resuming(agent: "SimAgent") -> dict[type[Any], Callable[[Any], None]]:
-    """What an agent does when the connection of one of its migrations breaks."""
+    """Return the agent's action handlers for resuming after a broken connection."""
 
     def reconnect(action: Reconnect) -> None:
         streams = agent.streams.get(action.attempt)

@@ -1,7 +1,7 @@
-"""The network of a simulated lab: datagrams that get lost, and links that stay in order or break.
+"""The simulated network: unreliable datagrams, and ordered links that can break.
 
-A cut is per network and direction and says nothing to anybody. What was sent on a link waits for
-the cut to heal, as TCP does by sending again, until the sender's patience is over.
+A cut applies to one network and one direction, and neither end is notified. As with TCP
+retransmission, data on a link waits for the cut to heal until the sender times out.
 """
 
 import collections
@@ -12,56 +12,62 @@ from typing import Any
 from lab.simulation.world import World
 
 Way = tuple[str, str, str]
-"""Network, sender, receiver."""
+"""(network, sender, receiver)"""
 
 
 @dataclass(slots=True)
 class Weather:
-    """How datagrams and links behave when nothing is cut."""
+    """Background loss, duplication and delay. `loss`, `duplicates` and `late` are probabilities."""
 
     loss: float = 0.0
     duplicates: float = 0.0
     late: float = 0.0
-    """How many datagrams take up to `late_s`; they overtake each other then."""
+    """Probability that a datagram is delayed by up to `late_s`, which reorders datagrams."""
 
     delay_s: tuple[float, float] = (0.0003, 0.003)
     late_s: float = 3.0
     timeout_s: float = 10.0
-    """After which a sender takes a link on which nothing is acknowledged for broken; the other end,
-    which only listens, needs as long again to find out.
+    """Time without an acknowledgement after which the sender's end of a link breaks.
+
+    The receiver's end breaks after the same time again.
     """
 
 
 class Network:
-    """All networks of the lab. Whoever can receive is a `Host` by name."""
+    """All networks of the cluster. Hosts are addressed by name."""
 
     def __init__(self, world: World, weather: Weather | None = None) -> None:
         self.world = world
         self.weather = weather or Weather()
         self.random = world.stream("network")
         self.drops: Callable[[str, str, str, Any], bool] | None = None
-        """Lets a scenario lose chosen datagrams: network, sender, receiver, message."""
+        """Optional filter (network, sender, receiver, message) that returns True to drop a
+        datagram.
+        """
 
         self.lost: collections.Counter[Way] = collections.Counter()
-        """What the cuts have really held up or lost, for the proof that they took effect."""
+        """Transmissions that cuts have blocked, by path.
+
+        Faults use it to confirm that they took effect.
+        """
 
         self.disturbed: collections.Counter[str] = collections.Counter()
         self.longer_s: dict[Way, float] = {}
-        """How much longer than usual a way takes, where it is slow."""
+        """Extra delay on slowed paths."""
 
         self._cuts: collections.Counter[Way] = collections.Counter()
         self._hosts: dict[str, Callable[[str, Any], None]] = {}
         self._stalled: dict[Link, None] = {}
-        """Each link once, in the order in which they were held up."""
+        """Links that wait for a cut to heal, as an ordered set."""
 
     # ---- cuts
 
     def cut(self, way: Way) -> None:
-        """Cuts nest: what two faults cut is whole only when both have healed."""
+        """Cut a path. Cuts nest: a path that was cut twice must be healed twice."""
         self._cuts[way] += 1
 
     def heal(self, way: Way) -> None:
-        assert self._cuts[way] > 0, "a cut heals once"
+        assert self._cuts[way] > 0, "the path is not cut"
         self._cuts[way] -= 1
         if not self._cuts[way]:
             del self._cuts[way]
@@ -71,14 +77,14 @@ class Network:
 
     @property
     def cuts(self) -> int:
-        """How many ways are cut now."""
+        """The number of paths that are cut."""
         return len(self._cuts)
 
     def is_cut(self, way: Way) -> bool:
         return bool(self._cuts) and way in self._cuts
 
     def blocks(self, way: Way) -> bool:
-        """Whether something that is under way now meets a cut; if so, the cut took effect."""
+        """Return whether `path` is cut, and count the blocked transmission if it is."""
         if self._cuts and way in self._cuts:
             self.lost[way] += 1
             return True
@@ -88,7 +94,9 @@ class Network:
         self._stalled[link] = None
 
     def slowed_s(self, way: Way) -> float:
-        """How much longer something that begins its way now will take."""
+        """Return the extra delay for a transmission that starts now, and count it if there is
+        one.
+        """
         if not self.longer_s or way not in self.longer_s:
             return 0.0
         self.disturbed["slowed"] += 1
@@ -127,7 +135,7 @@ class Network:
 
 
 class End:
-    """One end of a link: who holds it, and what it does when something comes in or all is over."""
+    """One end of a link: its host, and callbacks for incoming messages and for closure."""
 
     __slots__ = ("closed", "holder", "host", "is_open", "receive")
 
@@ -139,11 +147,11 @@ class End:
         self.closed = closed
         self.is_open = True
         self.holder: list[Link] = []
-        """The link that this is an end of, once it stands."""
+        """The link that this end belongs to, once connected; at most one item."""
 
 
 class _Way:
-    """One direction of a link: what travels, in order, and since when it does not get through."""
+    """One direction of a link: the messages in flight, and whether and since when it is stalled."""
 
     __slots__ = ("arrives_at", "network", "queue", "since", "stalled", "to")
 
@@ -157,14 +165,17 @@ class _Way:
 
 
 class Gone:
-    """The last word of a closed end: FIN, or RST where a process was killed."""
+    """The last message from a closed end: FIN, or RST if the process was killed."""
 
     def __init__(self, reason: str) -> None:
         self.reason = reason
 
 
 class Link:
-    """One TCP connection. Each end hears of the other's end only if the network lets it."""
+    """A TCP connection.
+
+    One end learns that the other has closed only if the network delivers that.
+    """
 
     __slots__ = ("_net", "_ways", "ends")
 
@@ -177,7 +188,10 @@ class Link:
         )
 
     def send(self, end: End, message: Any, takes_s: float = 0.0) -> None:
-        """Put `message` behind all that this end has sent; a closed end sends nothing."""
+        """Queue `message` behind everything that `end` has sent.
+
+        Does nothing if `end` is closed.
+        """
         if not end.is_open:
             return
         way = self._ways[0] if end is self.ends[0] else self._ways[1]
@@ -188,8 +202,8 @@ class Link:
         way.arrives_at = max(way.arrives_at, world.now + delay_s + takes_s)
         world.at(way.arrives_at, self._deliver, way)
 
-    def close(self, end: End, reason: str = "the other end closed the link") -> None:
-        """Close this end; what it sent before still arrives, then the other end hears of it."""
+    def close(self, end: End, reason: str = "the peer closed the link") -> None:
+        """Close `end`. The peer receives what was already sent, then the close."""
         if end.is_open:
             self.send(end, Gone(reason))
             end.is_open = False
@@ -214,14 +228,14 @@ class Link:
             way.to.receive(message)
 
     def _refuse(self, way: _Way) -> None:
-        """A machine answers with a reset when the end of a link is gone."""
+        """Answer a message to a closed end with a reset."""
         back = self._ways[1] if way is self._ways[0] else self._ways[0]
         if back.to.is_open and not any(isinstance(message, Gone) for message in back.queue):
             back.queue.append(Gone("the link was reset"))
             self._net.world.after(0.001, self._deliver, back)
 
     def go_on(self) -> None:
-        """A cut has healed: send again what did not get through."""
+        """Retransmit after a cut has healed."""
         for way in self._ways:
             if way.stalled and not self._net.is_cut(way.network):
                 way.stalled = False
@@ -231,16 +245,14 @@ class Link:
                 self._net.stall(self)
 
     def _lose_patience(self, way: _Way, since: float) -> None:
-        """Nothing was acknowledged for too long: the sender's end breaks, the other end knows
-        nothing.
-        """
+        """Break the sender's end after a retransmission timeout. The receiver times out later."""
         if not way.stalled or way.since != since:
             return
         way.queue.clear()
         sender = self.ends[0] if way is self._ways[0] else self.ends[1]
-        self._break(sender, "nothing was acknowledged for too long")
+        self._break(sender, "timed out waiting for an acknowledgement")
         self._net.world.after(
-            self._net.weather.timeout_s, self._break, way.to, "nothing was heard for too long"
+            self._net.weather.timeout_s, self._break, way.to, "timed out waiting for data"
         )
 
     def _break(self, end: End, reason: str) -> None:

@@ -1,4 +1,4 @@
-"""A simulated machine: a clock, a disk, workers, and an agent that may die or freeze."""
+"""A simulated machine: a clock, a disk, workers, and an agent that can be killed or frozen."""
 
 from random import Random
 from typing import TYPE_CHECKING
@@ -19,11 +19,14 @@ if TYPE_CHECKING:
 HEARTBEAT_PORT, MIGRATION_PORT = 3343, 6600
 
 BOUND_ROUNDS = 30
-"""Simulated wires are slow: a policy that finds no end finds one here, within a seed's patience."""
+"""Round limit.
+
+Simulated links are slow, so a policy that does not converge must end within a run.
+"""
 
 
 class SimMachine:
-    """What stays when an agent is killed: the node's name, its clock, its disk."""
+    """What outlives an agent: the node's name, clock and disk."""
 
     def __init__(
         self,
@@ -41,11 +44,11 @@ class SimMachine:
         self.lives = 0
         self.agent: SimAgent | None = None
         self.workers: list[SimWorker] = []
-        """Every worker process of this machine, orphans too."""
+        """Every worker process on this machine, including orphans."""
 
         self.workers_frozen = False
         self.fails_storage = 0
-        """How many of the next S10 on this machine fail."""
+        """How many of the next storage handovers (S10) to this machine fail."""
 
         self.storage_failed = 0
         self.config = AgentConfig(
@@ -62,7 +65,7 @@ class SimMachine:
         )
 
     def start(self) -> None:
-        """Begin a new life, unless one goes on."""
+        """Start a new agent incarnation unless one is running."""
         if self.agent is None:
             self.lives += 1
             self.agent = SimAgent(self, Incarnation(f"{self.node}-{self.lives}"))
@@ -70,9 +73,7 @@ class SimMachine:
             self.agent.begin()
 
     def kill(self) -> None:
-        """SIGKILL: nothing of the agent is left but what its disk holds; its workers end with it,
-        very soon.
-        """
+        """SIGKILL the agent. Only its disk survives; its workers exit within milliseconds."""
         agent, self.agent = self.agent, None
         if agent is None:
             return
@@ -82,7 +83,7 @@ class SimMachine:
             self.orphan(worker)
 
     def orphan(self, worker: SimWorker) -> None:
-        """A worker whose agent is gone ends, very soon."""
+        """Schedule the exit of a worker whose agent has died."""
         delay_s = self.random.uniform(0.0001, 0.005)
         self.cluster.world.after(delay_s, self._end_orphan, worker)
 
@@ -107,7 +108,10 @@ class SimMachine:
                 worker.freeze()
 
     def thaw(self) -> None:
-        """Workers first: they look at the lease before anything else happens on this machine."""
+        """Resume the machine.
+
+        Workers go first, so they check the lease before the agent can renew it.
+        """
         if self.workers_frozen:
             self.workers_frozen = False
             for worker in list(self.workers):
@@ -116,11 +120,15 @@ class SimMachine:
             self.agent.thaw()
 
     def _check_processor(self, given: Processor | None) -> None:
-        """No guest comes to where something is missing of what it was given."""
+        """Raise Violation if this processor has another vendor than the guest's or lacks one of its
+        features.
+        """
         has = self.config.processor
         if given and (given.maker is not has.maker or {*given.features} - {*has.features}):
             raise Violation(
-                "I30", f"a guest that was given a {given.name} came to {self.node}, {has.name}"
+                "I30",
+                f"a guest with processor {given.name} was placed on {self.node}, which has "
+                f"{has.name}",
             )
 
     def new_worker(self, agent: "SimAgent", order: actions.CreateVm | actions.Reserve) -> SimWorker:

@@ -1,4 +1,6 @@
-"""People at work on a simulated cluster: they create, start, stop, move, drain, whatever breaks."""
+"""Random operator load: requests to create, start, stop, migrate and drain, regardless of
+faults.
+"""
 
 from dataclasses import replace
 from random import Random
@@ -32,7 +34,7 @@ POLICIES = (
     *(DEFAULT_POLICY, DEFAULT_POLICY),
     *("downtime", "clark", "auto-converge", "ramp", POST_COPY),
 )
-"""What operators ask for, the usual one most often."""
+"""Migration policies to draw from; the default has double weight."""
 
 PROPERTIES: dict[str, tuple[int, ...]] = {
     "SameSubnetDelay": (1500, 1800, 2000),
@@ -40,20 +42,20 @@ PROPERTIES: dict[str, tuple[int, ...]] = {
     "QuorumGraceTime": (5, 20, 40),
     "QuorumArbitrationTimeMax": (10, 20, 30),
 }
-"""Between what operators choose when they turn at the cluster's clocks."""
+"""Cluster timing properties, and the values that operators set them to."""
 
 JOINS = 0.03
-"""How often an idea is to let a node join that is out: who was evicted comes back some time."""
+"""Probability that a request adds a non-member, so that evicted nodes eventually rejoin."""
 
 
 def wave_vm(steps_per_s: int, seed: int = 1, pages: int = PAGES) -> VmSpec:
-    """A VM whose memory proves itself."""
+    """Return a VM with the wave workload, whose memory can be checked for consistency."""
     work = Workload("wave", steps_per_s * PAGE_BYTES)
     return VmSpec(pages * PAGE_BYTES, work, Fill.ZERO, seed)
 
 
 class Operators:
-    """They ask for something every few seconds, and take no notice of refusals."""
+    """Submits a random request every few seconds and ignores refusals."""
 
     def __init__(self, cluster: SimCluster, pause_s: tuple[float, float] = (1.5, 6.0)) -> None:
         self.cluster = cluster
@@ -72,7 +74,10 @@ class Operators:
         self._rest()
 
     def stop(self) -> None:
-        """From now on they only put back what they have paused, and let spare nodes join."""
+        """Stop the random requests.
+
+        From now on only start stopped nodes, resume paused ones and add non-members.
+        """
         self.works = False
         self.cluster.checker.expected.update(self.cluster.machines)
         self._tidy()
@@ -105,7 +110,7 @@ class Operators:
         self.cluster.world.after(3.0, self._tidy)
 
     def _rows_with(self, mark: str) -> list[NodeName]:
-        """The nodes whose row says that they are paused, or stopped."""
+        """Return the nodes whose row has the flag `mark` ("paused" or "stopped")."""
         rows = self.cluster.truth.range("node/")
         return [NodeName(row.value["name"]) for row in rows if row.value and row.value[mark]]
 
@@ -117,7 +122,7 @@ class Operators:
         if unjoined and chance > 1.0 - JOINS:
             return JoinNode(random.choice(unjoined))
         if not names and chance > 0.5 and (paused := self._rows_with("paused")):
-            return ResumeNode(paused[0])  # no VM can be created where all are paused
+            return ResumeNode(paused[0])  # no VM can be created while all nodes are paused
         if not names or (chance < 0.04 and len(names) < 2 * len(self.cluster.machines)):
             self._create()
             return None
@@ -138,7 +143,7 @@ class Operators:
         return self._migration(vm)
 
     def _rarity(self, vm: VmName) -> Request:
-        """What is asked for now and then."""
+        """Return one of the less frequent requests."""
         random = self.random
         match random.randrange(4):
             case 0:
@@ -159,7 +164,7 @@ class Operators:
         return MoveGroup(vm, random.choice([None, *sorted(self.cluster.machines)]))
 
     def _start(self, vm: VmName) -> StartVm:
-        """Some change their mind at once."""
+        """Return a start request, and sometimes schedule a stop right behind it."""
         if self.random.random() < 0.3:
             after_s = self.random.uniform(0.0, 0.15)
             self.cluster.world.after(after_s, self._ask, StopVm(vm))
@@ -174,7 +179,7 @@ class Operators:
         return MigrateVm(vm, target, policy, random.choice([Verify.OFF, Verify.FULL]))
 
     def _create(self) -> None:
-        """Names come back now and then, after they were deleted."""
+        """Create a VM, sometimes under the name of a deleted one."""
         known = self.cluster.checker.vms
         if self._last_vm and self.random.random() < 0.3:
             number = self.random.randint(1, self._last_vm)

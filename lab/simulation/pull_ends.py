@@ -1,7 +1,7 @@
-"""The two ends of a simulated pull: pages that are not there, and a connection that brings them.
+"""The source and target of a simulated post-copy transfer.
 
-A missing page holds nonsense at the target, never zeros: a guest that stepped over it would tear
-its wave, which the checker sees.
+A missing page holds a poison value at the target, never zeros. A guest that used it would leave its
+wave inconsistent, which the checker detects.
 """
 
 import abc
@@ -33,15 +33,15 @@ if TYPE_CHECKING:
 
 NONSENSE = -1_000_000
 LOOK_S = 0.05
-"""How often a guest that may stand before a missing page is looked at."""
+"""Interval at which a guest with missing pages is advanced, so that it raises its page faults."""
 
 AGAIN_S = 0.2
 ALWAYS_SENT = 1
-"""Page 0, the registers, travels before the switch."""
+"""Bitmask of page 0, the registers, which is always sent during switchover."""
 
 
 class Side(abc.ABC):
-    """What both ends of a pull have: a worker, and a connection that may be gone."""
+    """Base class of both ends: a worker and the current connection, if any."""
 
     def __init__(self, agent: "SimAgent", attempt: AttemptId, worker: SimWorker) -> None:
         self.agent = agent
@@ -51,9 +51,9 @@ class Side(abc.ABC):
         self.link: tuple[Link, End] | None = None
 
     def joins(self) -> End:
-        """An end for a new connection; the newest counts."""
+        """Create the end of a new connection, and close the previous connection."""
         if self.link is not None:
-            self.link[0].close(self.link[1], "another has taken its place")
+            self.link[0].close(self.link[1], "replaced by a newer connection")
         holder: list[End] = []
         end = End(
             self.agent.node,
@@ -88,7 +88,7 @@ class Side(abc.ABC):
 
 
 class SimServing(Side):
-    """The source's end: it connects again and again, and sends what is lacking."""
+    """The source: reconnects until it is closed, and sends the pages that the target lacks."""
 
     def __init__(self, agent: "SimAgent", order: actions.Connect, worker: SimWorker) -> None:
         super().__init__(agent, order.attempt, worker)
@@ -96,7 +96,7 @@ class SimServing(Side):
         self.round = 0
         self.sent = 0
         self.named = 0
-        """What the target was told that it will lack, as bits."""
+        """Bitmask of the pages that the target was told to discard."""
 
         self._late: tuple[tuple[tuple[int, int], ...], int] | None = None
         self._began_s = 0.0
@@ -118,14 +118,14 @@ class SimServing(Side):
         self.agent.later(AGAIN_S, self._dial)
 
     def join(self, link: Link, end: End) -> None:
-        """It stands, though this side hears of that a little later."""
+        """Adopt a new connection. The core learns of it later, in `on_accepted`."""
         self.link = (link, end)
         self._order.begin_anew()
         if self._late is not None:
             self.say("late", *self._late)
 
     def name(self) -> None:
-        """What is dirty, and was not named before, will be missing."""
+        """Build the discard bitmap from the dirty pages that no earlier bitmap listed."""
         missing = np.zeros(len(self.worker.pages), np.bool_)
         missing[numbers(self.worker.dirty & ~self.named & ~ALWAYS_SENT)] = True
         self.named |= self.worker.dirty & ~ALWAYS_SENT
@@ -133,7 +133,10 @@ class SimServing(Side):
         self.agent.later(0.001, self.agent.feed, drawn)
 
     def send_late(self, most_pages: int) -> None:
-        """What was written since it was named: the first pages, and what is missing, too."""
+        """Send the pages dirtied since the last discard bitmap.
+
+        If there are more than `most_pages`, send only the registers and list the others as missing.
+        """
         late = protect(self.worker) & ~self.named
         travel = numbers(late)
         if len(travel) > most_pages:
@@ -150,7 +153,7 @@ class SimServing(Side):
             self.feed(PullJoined(self.attempt))
 
     def tell(self) -> None:
-        broken = PullBroke(self.attempt, "it is not connected.")
+        broken = PullBroke(self.attempt, "the target is not connected.")
         self.feed(broken if self.link is None else PullJoined(self.attempt))
 
     def heard(self, words: Any) -> None:
@@ -189,7 +192,7 @@ class SimServing(Side):
 
 
 class SimPulling(Side):
-    """The target's end: it knows what is missing, and puts in place what comes."""
+    """The target: tracks the missing pages and installs them as they arrive."""
 
     def __init__(self, agent: "SimAgent", attempt: AttemptId, worker: SimWorker) -> None:
         super().__init__(agent, attempt, worker)
@@ -214,14 +217,16 @@ class SimPulling(Side):
         self.has_begun = True
         self.worker.on_missing = lambda page: self.say("wanted", page)
         if self.link is None:
-            self.feed(PullBroke(self.attempt, "it had not connected.", left_pages=self.left))
+            self.feed(
+                PullBroke(self.attempt, "the source has not connected.", left_pages=self.left)
+            )
         else:
             self.feed(PullJoined(self.attempt))
             self._ask()
         self._look()
 
     def _ask(self) -> None:
-        """Once it is known what is missing."""
+        """Request the missing pages, once the final list of them has arrived."""
         if self.has_late and self.worker.missing:
             self.say("lacking", tuple(numbers(self.worker.missing)))
         self._end_if_complete()
@@ -237,7 +242,9 @@ class SimPulling(Side):
             self.agent.later(LOOK_S, self._look)
 
     def _take_late(self, pages: tuple[tuple[int, int], ...], absent: int) -> None:
-        """It counts once: the guest may have gone on from it when it comes again."""
+        """Apply the late pages, but only once: the guest may have changed them before a
+        retransmission.
+        """
         if self.has_late:
             return
         for page, content in pages:
@@ -254,13 +261,13 @@ class SimPulling(Side):
             return self._take_late(*words[1:])
         _, page, content = words
         if not self.worker.missing >> page & 1:
-            return  # it is there, and the guest may have written it since
+            return  # a duplicate; the guest may have written the page since
         self.worker.advance()
         self.worker.pages[page] = content
         self.worker.missing &= ~(1 << page)
         if not self.worker.missing:
             self.worker.origin = None
-            self.agent.cluster.checker.guest_paused(self.worker)  # its wave is whole
+            self.agent.cluster.checker.guest_paused(self.worker)  # check the complete memory
             self._end_if_complete()
 
     def broken(self, reason: str) -> None:

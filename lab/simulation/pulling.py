@@ -1,4 +1,4 @@
-"""Post-copy in the simulation: what an agent's core wants done for it, at either end."""
+"""Handlers for a simulated agent's post-copy actions, as source and as target."""
 
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 
 class SimPulls:
-    """The pulls that one agent takes part in."""
+    """The post-copy transfers that one agent takes part in."""
 
     def __init__(self, agent: "SimAgent") -> None:
         self._agent = agent
@@ -51,13 +51,13 @@ class SimPulls:
         self._orders[order.attempt] = order
 
     def missing(self, attempt: AttemptId) -> int:
-        """What the target lacks, as bits, as far as this end knows."""
+        """Return the bitmask of pages that the target lacks, as far as this end knows."""
         side = self._sides.get(attempt)
         if isinstance(side, SimServing):
             return side.named
         return 0 if side is None else side.worker.missing
 
-    # ---- the source
+    # ---- source
 
     def _open(self, action: OpenPull) -> None:
         streams = self._agent.streams.get(action.attempt)
@@ -92,7 +92,7 @@ class SimPulls:
         if worker is not None:
             self._agent.machine.end(worker)
 
-    # ---- the target
+    # ---- target
 
     def _pulling(self, attempt: AttemptId) -> SimPulling | None:
         streams = self._agent.streams.get(attempt)
@@ -121,7 +121,7 @@ class SimPulls:
             self._agent.later(0.0, pulling.begin)
 
     def greeted(self, source: SimServing, network: NetworkName) -> None:
-        """A source knocks, for the first time or again."""
+        """Handle a source's handshake, on the first connection or a reconnect."""
         order, cluster = source.order, self._agent.cluster
         pulling = self._pulling(order.attempt)
         if (
@@ -138,7 +138,7 @@ class SimPulls:
         pulling.join(link, mine)
         cluster.world.after(0.002, source.agent.soon, source.accepted)
 
-    # ---- the end
+    # ---- clean-up
 
     def close(self, attempt: AttemptId, reason: str = "the attempt is closed") -> None:
         self._orders.pop(attempt, None)
@@ -148,4 +148,4 @@ class SimPulls:
 
     def die(self) -> None:
         for side in self._sides.values():
-            Side.close(side, "the other end is gone")
+            Side.close(side, "the peer exited")

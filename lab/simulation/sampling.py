@@ -1,4 +1,6 @@
-"""What a simulated guest writes follows from its rate: it goes over its pages, again and again."""
+"""Write-rate samples of a simulated guest, computed from its rate: it writes its pages in a
+cycle.
+"""
 
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
@@ -20,9 +22,9 @@ WINDOWS_S = (0.01, 0.1, 1.0, 10.0)
 
 
 def sampled(action: SampleWrites, worker: SimWorker | None) -> WritesForecast:
-    """As if it had been watched."""
+    """Return the forecast that sampling `worker` would give, or a refusal if it is None."""
     if worker is None:
-        return sampling.refused(action.order, f"{action.order.vm} is gone from this node.")
+        return sampling.refused(action.order, f"{action.order.vm} is no longer on this node.")
     pages = len(worker.pages)
     seen = [min(float(pages), worker.rate * seconds) for seconds in WINDOWS_S]
     spreads = [Spread(written, written, written) for written in seen]
@@ -31,14 +33,14 @@ def sampled(action: SampleWrites, worker: SimWorker | None) -> WritesForecast:
 
 
 def answering(agent: "SimAgent") -> dict[type[Any], Callable[[Any], None]]:
-    """How it carries out what only asks."""
+    """Return the agent's action handlers for read-only queries."""
 
     def sample(action: SampleWrites) -> None:
         told = sampled(action, agent.vms.worker(action.order.vm))
         agent.later(action.order.longest_s, agent.feed, Answered(told))
 
     def measure(action: TakeMeasure) -> None:
-        """There is no machine to look at, and nothing to list."""
+        """Report an empty inventory: there is no real host to inspect."""
         agent.feed(Answered(answers.answer(action.order, Surroundings(()))))
 
     return {SampleWrites: sample, TakeMeasure: measure}

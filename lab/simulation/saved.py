@@ -1,4 +1,4 @@
-"""Saved VMs of a simulated lab: files that take time to be written, and may never be whole."""
+"""Simulated saved-state files. Writing one takes time, and can fail or be interrupted."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 WRITE_S = (0.05, 2.0)
 FAILS = 0.1
-"""How often there is no room for the file."""
+"""Probability that a save fails for lack of space."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,11 +24,11 @@ class SavedFile:
     epoch: Epoch
     pages: tuple[int, ...]
     entries: int
-    """How many entries the guest had counted, if it writes a ledger."""
+    """The guest's ledger entry count; 0 without a ledger."""
 
 
 class SavedFiles:
-    """Those on volumes, which all nodes read, and those of single nodes."""
+    """All saved-state files: shared if the VM is on a volume, otherwise local to a node."""
 
     def __init__(self) -> None:
         self._files: dict[tuple[str, VmName], SavedFile] = {}
@@ -37,7 +37,7 @@ class SavedFiles:
         self._files["" if spec.home else node, vm] = file
 
     def read(self, node: str, vm: VmName, spec: VmSpec) -> SavedFile | None:
-        """What the VM left last, as far as `node` can read it."""
+        """Return the saved state that `spec` refers to, or None if `node` has no such file."""
         assert spec.saved is not None, vm
         file = self._files.get(("" if spec.home else node, vm))
         return file if file is not None and file.epoch == spec.saved.epoch else None
@@ -47,7 +47,7 @@ class SavedFiles:
 
 
 def perform(agent: "SimAgent") -> dict[type[Any], Callable[[Any], None]]:
-    """How a simulated agent carries out what its core wants of saved states."""
+    """Return the agent's action handlers for saved states."""
 
     def write(action: WriteState) -> None:
         worker = agent.vms.worker(action.vm)
@@ -66,11 +66,11 @@ def _written(
     agent: "SimAgent", worker: SimWorker, action: WriteState, pages: tuple[int, ...], fails: bool
 ) -> None:
     if agent.vms.worker(action.vm) is not worker:
-        return  # it was ended meanwhile, and its file was never whole
+        return  # the VM was destroyed before the file was complete
     if tuple(worker.pages) != pages:
         raise Violation("I32", f"{action.vm} ran on {worker.incarnation} while it was being saved")
     if fails:
-        return agent.feed(StateNotWritten(action.vm, "there is no room for it"))
+        return agent.feed(StateNotWritten(action.vm, "not enough disk space"))
     ledger, spec = agent.vms.ledger(action.vm), worker.spec
     entries = 0 if ledger is None else ledger.entries
     agent.cluster.saved.put(agent.node, action.vm, spec, SavedFile(action.epoch, pages, entries))
@@ -78,7 +78,7 @@ def _written(
 
 
 def restore(agent: "SimAgent", order: CreateVm, worker: SimWorker) -> SavedFile | None:
-    """The pages into a worker whose guest stands; None if there is no such file."""
+    """Load the saved pages into a paused worker. Return the file, or None if it is missing."""
     file = agent.cluster.saved.read(agent.node, order.vm, order.spec)
     if file is not None:
         worker.pages, worker.is_cold, worker.is_restored = list(file.pages), False, True
@@ -86,4 +86,4 @@ def restore(agent: "SimAgent", order: CreateVm, worker: SimWorker) -> SavedFile 
 
 
 def not_there(vm: VmName) -> events.VmFailed:
-    return events.VmFailed(vm, "its saved state is not there")
+    return events.VmFailed(vm, "its saved state is missing")

@@ -1,4 +1,4 @@
-"""Which guests make steps now: asked after every event, and hardly ever another answer."""
+"""A cache of the running guests: the list is needed after every event and rarely changes."""
 
 from collections.abc import Callable, Iterable
 
@@ -7,8 +7,8 @@ from lab.simulation.world import World
 
 
 class Steppers:
-    """Looks again only when the answer may be another: after a guest has begun or stopped, and
-    before a lease can end.
+    """Recomputes the list only after a guest has started or stopped, and before a lease can
+    expire.
     """
 
     def __init__(self, world: World, running: Callable[[], Iterable[SimWorker]]) -> None:
@@ -18,14 +18,14 @@ class Steppers:
         self._again_s = 0.0
 
     def turned(self, _: SimWorker) -> None:
-        """A guest has begun or stopped."""
+        """Invalidate the cache because a guest has started or stopped."""
         self._again_s = 0.0
 
     def now(self) -> list[SimWorker]:
-        """The same list as before if nothing can have changed."""
+        """Return the running guests; the same list object as before if the cache is still valid."""
         if self._world.now >= self._again_s:
             self._known = list(self._running())
-            # Half of what is left of a lease: no clock is turned to run twice as fast.
+            # Half of the remaining lease is safe, because no simulated clock runs twice as fast.
             left_s = [one.lease.end_s - one.clock.now for one in self._known]
             self._again_s = self._world.now + min(left_s, default=float("inf")) / 2
         return self._known

@@ -1,8 +1,8 @@
-"""The coordinator's store in memory, honest or treacherous, for the simulation and quick tests.
+"""The coordinator's store in memory, for the simulation and for fast tests.
 
-`MemoryStore` is the truth: rows and rules, at once and without doubt. `SimStore` is a coordinator's
-way to it, with delays, outages and answers that say nothing; several ways may lead to one truth.
-`InstantStore` dresses the truth as a `coordinator.store.interface.Store` for code that awaits.
+`MemoryStore` holds the rows and applies transactions synchronously. `SimStore` is one coordinator's
+client of it, with delays, outages and indefinite results; several clients can share one store.
+`InstantStore` adapts it to the async `coordinator.store.interface.Store` interface.
 """
 
 import asyncio
@@ -24,19 +24,17 @@ T = TypeVar("T")
 Writes = tuple[tuple[str, bytes | None], ...]
 
 value_of = lru_cache(4096)(interface.unpack)
-"""What a row's bytes say. Rows are read far more often than they are written, and readers change
-nothing.
-"""
+"""Decode a row, with a cache: reads far outnumber writes. Callers must not modify the result."""
 
 
 class MemoryStore:
-    """The rules of the store, synchronous: what every backend must do."""
+    """A synchronous reference implementation of the semantics that every backend must have."""
 
     def __init__(self) -> None:
         self.revision = 0
         self._kept: dict[str, tuple[bytes | None, int]] = {}
         self._keys: list[str] = []
-        """Of all that was ever kept, in their order."""
+        """Every key that was ever written, sorted."""
 
         self._watchers: list[tuple[str, Callable[[Row], None]]] = []
 
@@ -48,7 +46,7 @@ class MemoryStore:
         return self.apply_encoded(txn, interface.encoded(txn))
 
     def apply_encoded(self, txn: Txn, writes: Writes) -> Result:
-        """As `apply`, for values that were encoded when the transaction was sent."""
+        """Like `apply`, with values that were encoded when the transaction was sent."""
         compared = [self.get(compare.key) for compare in txn.compares]
         if refused := interface.refusal(txn, self.term, compared):
             return refused
@@ -72,13 +70,16 @@ class MemoryStore:
         return tuple(row for row in rows if row.revision)[:limit]
 
     def changes(self, prefix: str, from_revision: int) -> tuple[Row, ...]:
-        """The newest change of every row that changed since `from_revision`, deletions included."""
+        """Return the latest change of each row from `from_revision` on, including deletions."""
         rows = (self._told(key) for key in self._kept if key.startswith(prefix))
         since = (row for row in rows if row.revision >= from_revision)
         return tuple(sorted(since, key=lambda row: (row.revision, row.key)))
 
     def on_change(self, prefix: str, tell: Callable[[Row], None]) -> Callable[[], None]:
-        """Have `tell` called for every change from now on; the answer ends that."""
+        """Call `callback` for every later change under `prefix`.
+
+        Return a function that unsubscribes.
+        """
         watcher = (prefix, tell)
         self._watchers.append(watcher)
         return partial(self._watchers.remove, watcher)
@@ -105,41 +106,44 @@ class MemoryStore:
 
 
 class Fate(enum.Enum):
-    """What becomes of a request; its asker only ever sees an answer or `Indefinite`."""
+    """What happens to a request. The client sees only a result or `Indefinite`."""
 
     ANSWERED = "answered"
-    ANSWER_LOST = "applied, and nobody is told"
+    ANSWER_LOST = "applied, but the response was lost"
     REQUEST_LOST = "never applied"
-    REQUEST_LATE = "applied long after its asker gave up"
-    CUT_OFF = "lost, or its answer was, in an outage"
+    REQUEST_LATE = "applied after the client timed out"
+    CUT_OFF = "request or response lost in an outage"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Trouble:
-    """How badly a way to the store behaves. The chances are per request and exclude each other."""
+    """Delays and failures of a client's requests.
+
+    Probabilities are per request and mutually exclusive.
+    """
 
     delay_s: tuple[float, float] = (0.0005, 0.005)
-    """Least and most that a request takes, and again its answer."""
+    """Range of the one-way delay, for the request and again for the response."""
 
     timeout_s: float = 2.0
-    """How long the asker waits before a missing answer counts as `Indefinite`."""
+    """How long the client waits before a missing response counts as `Indefinite`."""
 
     answer_lost: float = 0.0
     request_lost: float = 0.0
     request_late: float = 0.0
 
     late_s: tuple[float, float] = (0.0, 10.0)
-    """Least and most between the `Indefinite` answer and the belated deed."""
+    """Range of the time from the `Indefinite` result until a late request is applied."""
 
     def __post_init__(self) -> None:
         chances = (self.answer_lost, self.request_lost, self.request_late)
         if min(chances) < 0 or sum(chances) > 1:
-            raise ValueError("the chances of trouble lie between 0 and 1, and so does their sum")
+            raise ValueError("each failure probability, and their sum, must be between 0 and 1")
         if self.timeout_s < 2 * self.delay_s[1]:
-            raise ValueError("timeout_s must allow for the longest way there and back")
+            raise ValueError("timeout_s must be at least the longest round trip")
 
     def fate(self, chance: float) -> Fate:
-        """Turn a number between 0 and 1 into what becomes of a request."""
+        """Map a random number in [0, 1) to an outcome."""
         for likely, fate in (
             (self.answer_lost, Fate.ANSWER_LOST),
             (self.request_lost, Fate.REQUEST_LOST),
@@ -152,7 +156,7 @@ class Trouble:
 
 
 HONEST = Trouble()
-NOT_ANSWERED = Indefinite("the store did not answer in time")
+NOT_ANSWERED = Indefinite("the store did not respond in time")
 
 
 def by_chance(_txn: Txn) -> Fate | None:
@@ -160,10 +164,10 @@ def by_chance(_txn: Txn) -> Fate | None:
 
 
 class SimStore:
-    """One coordinator's way to a `MemoryStore`, in a world with its own time and chance.
+    """One coordinator's client of a `MemoryStore`, with simulated delays and failures.
 
-    Requests may overtake each other. `deliver` is called exactly once for each; whether its asker
-    still lives by then is for the world to know.
+    Requests can overtake each other. `deliver` is called exactly once for each, even if the process
+    that sent it has died; the caller must check that.
     """
 
     def __init__(
@@ -176,9 +180,9 @@ class SimStore:
         self.truth = truth
         self.trouble = trouble
         self.decree: Callable[[Txn], Fate | None] = by_chance
-        """Names the fate of chosen transactions, so that a scenario can betray just the commit."""
+        """Overrides the outcome of chosen transactions, for example to lose only a commit."""
         self.fates: collections.Counter[Fate] = collections.Counter()
-        """What became of the requests so far: a trouble counts once it took effect."""
+        """Outcomes so far. A failure is counted when it takes effect."""
         self._random = random
         self._after = after
         self._outages = 0
@@ -209,11 +213,11 @@ class SimStore:
         return self._outages > 0
 
     def begin_outage(self) -> None:
-        """From now on neither requests nor answers pass this way; outages nest."""
+        """Drop all requests and responses until `end_outage`. Outages nest."""
         self._outages += 1
 
     def end_outage(self) -> None:
-        assert self._outages > 0, "an outage ends once"
+        assert self._outages > 0, "no outage is in progress"
         self._outages -= 1
 
     def outage(self, lasting_s: float) -> None:
@@ -226,7 +230,9 @@ class SimStore:
         deliver: Callable[[T | Indefinite], None],
         decreed: Fate | None = None,
     ) -> None:
-        chance = self._random.random()  # drawn in any case: a decree must not shift later draws
+        chance = (
+            self._random.random()
+        )  # always drawn, so that an override does not shift later draws
         there_s, back_s = (self._random.uniform(*self.trouble.delay_s) for _ in range(2))
         late_s = self._random.uniform(*self.trouble.late_s)
         fate, timeout_s = decreed or self.trouble.fate(chance), self.trouble.timeout_s
@@ -264,7 +270,7 @@ class SimStore:
 
 
 class InstantStore:
-    """A `MemoryStore` for code that awaits: the store of quick tests."""
+    """An async `Store` on a `MemoryStore`, without delays or failures, for fast tests."""
 
     def __init__(self, truth: MemoryStore | None = None) -> None:
         self.truth = MemoryStore() if truth is None else truth

@@ -1,6 +1,7 @@
-"""The VMs of a simulated agent, with the timing of the program: a fork that is under way cannot be
-called back, words to a worker keep their order, and that a worker has died is told once its memory
-is given back.
+"""The VMs of a simulated agent, with the timing of the real one.
+
+A fork in progress cannot be cancelled, commands to a worker stay in order, and a worker's death is
+reported only after its memory has been released.
 """
 
 import collections
@@ -23,35 +24,35 @@ FORK_S = (0.02, 0.08)
 FILL_S = (0.001, 0.02)
 OBEY_S = (0.0001, 0.002)
 GIVE_BACK_S = ((0.001, 0.005), (0.001, 0.005), (0.001, 0.005), (0.02, 0.3), (0.3, 1.0))
-"""How long it takes to end a worker and to give its memory back; much memory takes longer."""
+"""Ranges of the time to end a worker and release its memory; the long ones model large VMs."""
 
 LOOK_AGAIN_S = 0.05
-"""How often a process that sleeps is looked at."""
+"""Interval at which a frozen process is polled."""
 
 
 @dataclass(slots=True)
 class SimVm:
-    """One VM that is here, or on its way, or going."""
+    """A VM on this node, including while it is being created or destroyed."""
 
     order: actions.CreateVm | actions.Reserve
     worker: SimWorker | None = None
     is_made: bool = False
     is_ending: bool = False
     is_unwanted: bool = False
-    """It was told to go: that it has gone is said in that way, and in no other."""
+    """Destruction was requested, so only VmDestroyed may report its end."""
 
     obeys_at: float = 0.0
     words: collections.deque[tuple[actions.SetHolds, float]] = field(
         default_factory=collections.deque
     )
-    """What the worker has not yet obeyed, and how long each word takes to be seen."""
+    """Commands that the worker has not yet applied, each with its delay."""
 
     ledger: Ledger | None = None
-    """Its disk, if it has one."""
+    """Its disk workload, if it has a disk."""
 
 
 class SimVms:
-    """Makes, holds and ends the workers of one agent."""
+    """Creates, pauses and destroys the workers of one agent."""
 
     def __init__(self, agent: "SimAgent") -> None:
         self._agent = agent
@@ -62,13 +63,13 @@ class SimVms:
         self._vms: dict[VmName, SimVm] = {}
 
     def workers(self) -> Iterator[SimWorker]:
-        """All that live, also those that are on their way out."""
+        """Yield all live workers, including those that are being destroyed."""
         for vm in list(self._vms.values()):
             if vm.worker is not None and vm.worker.alive:
                 yield vm.worker
 
     def worker(self, name: VmName) -> SimWorker | None:
-        """The worker of a VM that stays, if it lives."""
+        """Return the VM's worker, or None if it is dead or being destroyed."""
         vm = self._vms.get(name)
         if vm is None or vm.is_ending or vm.worker is None or not vm.worker.alive:
             return None
@@ -78,15 +79,17 @@ class SimVms:
         vm = self._vms.get(name)
         return None if vm is None else vm.ledger
 
-    # ---- making
+    # ---- creation
 
     def make(self, order: actions.CreateVm | actions.Reserve) -> None:
         vm = self._vms[order.vm] = SimVm(order)
         self._world.after(self._random.uniform(*FORK_S), self._forked, vm)
 
     def _forked(self, vm: SimVm) -> None:
-        """Another process forks: also while the agent sleeps, for a VM that is not wanted any more,
-        and for an agent that has just died.
+        """Complete the fork.
+
+        A separate process forks, so this also happens if the agent is frozen or has just died, or
+        if the VM is being destroyed.
         """
         agent = self._agent
         if agent.frozen and self._machine.workers_frozen:
@@ -108,7 +111,7 @@ class SimVms:
 
     def _ready(self, vm: SimVm, worker: SimWorker) -> None:
         if vm.is_ending:
-            return  # whoever ends it says so
+            return  # `_end` reports it
         if not worker.alive:
             self._end(vm, _not_made(vm.order))
             return
@@ -142,10 +145,10 @@ class SimVms:
         vm.is_made = True
         self._agent.feed(events.VmCreated(vm.order.vm))
 
-    # ---- ending
+    # ---- destruction
 
     def destroy(self, name: VmName) -> None:
-        """Ends in VmDestroyed, also when there is nothing."""
+        """Destroy a VM. Always results in VmDestroyed, even if the VM does not exist."""
         vm = self._vms.get(name)
         if vm is None:
             self._agent.later(0.001, self._agent.feed, events.VmDestroyed(name))
@@ -154,7 +157,7 @@ class SimVms:
         self._end(vm, events.VmDestroyed(name))
 
     def lose(self, name: VmName) -> bool:
-        """A worker dies by itself; False if there is none that could."""
+        """Crash the VM's worker. Return False if it has no live worker or is being destroyed."""
         vm = self._vms.get(name)
         if vm is None or vm.is_ending or vm.worker is None or not vm.worker.alive:
             return False
@@ -168,11 +171,11 @@ class SimVms:
 
     def _end(self, vm: SimVm, word: Event) -> None:
         vm.is_ending = True
-        if vm.worker is None:  # the fork is waited for: a worker that nobody knows ends by nobody
+        if vm.worker is None:  # wait for the fork, or its worker would leak
             self._agent.later(0.005, self._end, vm, word)
             return
         if vm.ledger is not None and not vm.ledger.stop():
-            self._agent.later(0.02, self._end, vm, word)  # its I/O may still be under way
+            self._agent.later(0.02, self._end, vm, word)  # its I/O may still be in flight
             return
         takes_s = self._random.uniform(*self._random.choice(GIVE_BACK_S))
         self._agent.later(takes_s / 2, self._machine.end, vm.worker)
@@ -184,11 +187,13 @@ class SimVms:
         if isinstance(word, events.VmDestroyed) or not vm.is_unwanted:
             self._agent.feed(word)
 
-    # ---- holding and watching
+    # ---- pausing and monitoring
 
     def set_holds(self, action: actions.SetHolds) -> None:
-        """A word in memory that worker and agent share: never seen before the one that it follows,
-        and ended in GuestPaused or GuestResumed.
+        """Change the pause reasons, as through shared memory.
+
+        The worker applies changes in order; pausing results in GuestPaused, resuming in
+        GuestResumed.
         """
         vm = self._vms.get(action.vm)
         if vm is None or vm.worker is None or vm.is_ending:
@@ -222,7 +227,7 @@ class SimVms:
         self._agent.feed(events.GuestResumed(worker.vm))
 
     def set_throttle(self, action: actions.SetThrottle) -> None:
-        """Of what goes nobody asks any more."""
+        """Throttle the guest. Does nothing if the VM is gone or being destroyed."""
         worker = self.worker(action.vm)
         if worker is not None:
             worker.slow(action.share)
@@ -237,7 +242,7 @@ class SimVms:
 
 
 def _not_made(order: actions.CreateVm | actions.Reserve) -> Event:
-    reason = "the worker died while it was made"
+    reason = "the worker died during creation"
     if isinstance(order, actions.Reserve):
         return events.ReserveFailed(order.attempt, reason)
     return events.VmFailed(order.vm, reason)

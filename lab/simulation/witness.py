@@ -1,8 +1,7 @@
-"""A simulated witness: one record that changes only against the version that was read, in a place
-that every node may or may not reach.
+"""A simulated witness: one record with compare-and-swap, which each node may or may not reach.
 
-It promises no more than the real one (a locked folder): an answer may be lost, a write may land
-long after its writer gave up, and a record that was wiped or put back begins anew.
+It guarantees no more than the real one, a locked folder. A response can be lost, a write can be
+applied long after its writer timed out, and the record can be wiped or restored from a backup.
 """
 
 import collections
@@ -17,15 +16,15 @@ from lab.simulation.store import Fate, Trouble
 from lab.simulation.world import World
 
 HOST = "witness"
-"""What the witness is called where cuts are made: the way ("witness", node, "witness")."""
+"""The witness's host name, and the name of its network, in cuts. See `witness_path`."""
 
 TIMEOUT_S = 2.0
-NOT_ANSWERED = "the witness did not answer in time"
+NOT_ANSWERED = "the witness did not respond in time"
 
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """What a read finds: version 0 is a place where nothing was ever written."""
+    """The result of a read. Version 0 means that the witness is empty."""
 
     version: int
     record: Any
@@ -33,18 +32,18 @@ class Seen:
 
 @dataclass(frozen=True, slots=True)
 class Failed:
-    """Nothing is known: a write may have been done, or may still be."""
+    """An indefinite result: a write may have been applied, or may be applied later."""
 
     reason: str
 
 
 def way_to(node: str) -> Way:
-    """The way from `node` to the witness, for cuts."""
+    """Return the network path from `node` to the witness, for cuts."""
     return (HOST, node, HOST)
 
 
 class SimWitness:
-    """The register itself, and every node's way to it."""
+    """The record, and the simulated requests that nodes make to it."""
 
     CALM: ClassVar = Trouble(timeout_s=TIMEOUT_S)
 
@@ -53,13 +52,13 @@ class SimWitness:
         self.version = 0
         self.record: Any = None
         self.copy: Any = None
-        """The newest copy of the cluster database."""
+        """The latest copy of the cluster database."""
 
         self.is_down = False
         self.trouble: Trouble = self.CALM
         self.fates: collections.Counter[Fate] = collections.Counter()
         self.on_write: list[Callable[[Any, Any], None]] = []
-        """Called with the record before and after every write that was done."""
+        """Called with the old and the new record after every change."""
 
         self._world = world
         self._net = net
@@ -67,7 +66,7 @@ class SimWitness:
         self._random_of_copies: Random = world.stream(f"copies {name}")
         self._kept: tuple[int, Any] = (0, None)
 
-    # ---- what nodes do with it
+    # ---- requests from nodes
 
     def read(self, node: str, deliver: Callable[[Seen | Failed], None]) -> None:
         self._send(node, lambda: Seen(self.version, self.record), deliver)
@@ -75,11 +74,11 @@ class SimWitness:
     def write_if(
         self, node: str, version: int, record: Any, deliver: Callable[[bool | Failed], None]
     ) -> None:
-        """Write `record` if the version is still the one that was read."""
+        """Write `record` if the current version is `version`."""
         self._send(node, partial(self._write, version, record), deliver)
 
     def keep_copy(self, node: str, copy: Any, deliver: Callable[[Failed | None], None]) -> None:
-        """Have a copy of the database beside the record; one that is newer stays."""
+        """Store a copy of the database beside the record, unless a newer one is there."""
         self._send(node, partial(self._keep_copy, copy), deliver, self._random_of_copies)
 
     def _keep_copy(self, copy: Any) -> None:
@@ -87,7 +86,7 @@ class SimWitness:
             self.copy = copy
 
     def newest_copy(self, node: str, deliver: Callable[[Any], None]) -> None:
-        """A copy, or None, or `Failed`."""
+        """Deliver the stored copy, None if there is none, or `Failed`."""
         self._send(node, lambda: self.copy, deliver, self._random_of_copies)
 
     def _write(self, version: int, record: Any) -> bool:
@@ -98,20 +97,20 @@ class SimWitness:
         self._tell(before)
         return True
 
-    # ---- what happens to it
+    # ---- faults
 
     def keep(self) -> None:
-        """Make a copy that `put_back` brings back."""
+        """Take a backup for `restore_backup`."""
         self._kept = (self.version, self.record)
 
     def put_back(self) -> None:
-        """Somebody restores an old copy; versions still only grow, as names of files do."""
+        """Restore the backup. The version still increases, as the real witness's file names do."""
         before, self.record = self.record, self._kept[1]
         self.version += 1
         self._tell(before)
 
     def wipe(self) -> None:
-        """Somebody empties it."""
+        """Erase the record, its version and the database copy."""
         before, self.record = self.record, None
         self.version, self.copy = 0, None
         self._tell(before)
@@ -120,7 +119,7 @@ class SimWitness:
         for call in self.on_write:
             call(before, self.record)
 
-    # ---- the way there and back
+    # ---- transport
 
     def _send(
         self,

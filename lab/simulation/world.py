@@ -1,4 +1,7 @@
-"""A world of one thread, one seed and no real time: the same seed always tells the same story."""
+"""A single-threaded discrete-event loop in virtual time.
+
+The same seed always gives the same run.
+"""
 
 import heapq
 import itertools
@@ -10,10 +13,9 @@ Call = Callable[..., object]
 
 
 class World:
-    """Time that jumps from one event to the next, and chance that comes from the seed alone.
+    """The event queue, the virtual time and the seeded random streams.
 
-    Every part draws from a stream of its own, so that one draw more in one part leaves the others
-    as they were.
+    Each component draws from its own stream, so an extra draw in one does not affect the others.
     """
 
     __slots__ = ("_count", "_queue", "after_event", "events", "log", "now", "seed")
@@ -24,27 +26,27 @@ class World:
         self.events = 0
         self.log: list[str] = []
         self.after_event: Call = _nothing
-        """Called after every event: the place of the checker."""
+        """Called after every event; the checker hooks in here."""
 
         self._queue: list[tuple[float, int, Call, tuple[Any, ...]]] = []
         self._count = itertools.count()
 
     def stream(self, name: str) -> Random:
-        """Chance of its own for the part called `name`."""
+        """Return the random stream called `name`. Renaming a stream changes every seed's run."""
         return Random(f"{self.seed}/{name}")
 
     def after(self, delay_s: float, call: Call, *args: Any) -> None:
         heapq.heappush(self._queue, (self.now + delay_s, next(self._count), call, args))
 
     def at(self, when_s: float, call: Call, *args: Any) -> None:
-        """At a moment, or at once if that has passed."""
+        """Schedule `call` at `when_s`, or now if that time has passed."""
         heapq.heappush(self._queue, (max(when_s, self.now), next(self._count), call, args))
 
     def say(self, words: str) -> None:
         self.log.append(f"{self.now:9.3f} {words}")
 
     def run(self, until_s: float) -> None:
-        """Play every event up to `until_s`."""
+        """Process all events up to `until_s`."""
         queue, pop, check = self._queue, heapq.heappop, self.after_event
         while queue and queue[0][0] <= until_s:
             self.now, _, call, args = pop(queue)
@@ -54,7 +56,10 @@ class World:
         self.now = max(self.now, until_s)
 
     def run_while(self, goes_on: Callable[[], bool], until_s: float, step_s: float = 1.0) -> bool:
-        """Run in steps while `goes_on`, but not beyond `until_s`; True if it ended by itself."""
+        """Run in steps of `step_s` while `condition` holds.
+
+        Return False if it still holds at `until_s`.
+        """
         while goes_on():
             if self.now >= until_s:
                 return False
@@ -67,7 +72,7 @@ def _nothing() -> None:
 
 
 class Clock:
-    """One machine's CLOCK_BOOTTIME: it began at its own moment, and runs a little fast or slow."""
+    """One machine's CLOCK_BOOTTIME, with its own offset and drift."""
 
     __slots__ = ("_before", "_offset_s", "_rate", "_world", "own_rate", "wall_offset_s")
 
@@ -76,10 +81,10 @@ class Clock:
         self.own_rate = self._rate = rate
         self._offset_s = offset_s
         self._before: tuple[float, float, float] | None = None
-        """Until when, by itself, it ran with another offset and rate, and which."""
+        """Local time of the last rate change, and the offset and rate before it."""
 
         self.wall_offset_s = -offset_s
-        """What makes wall-clock time of this clock, as the coordinators' hosts agree about it."""
+        """Added to this clock, gives the wall-clock time that the coordinators' hosts agree on."""
 
     @property
     def now(self) -> float:
@@ -90,13 +95,13 @@ class Clock:
         return self._rate
 
     def turn(self, rate: float) -> None:
-        """From now on it runs at another rate; it never jumps."""
+        """Change the clock's rate from now on, without a jump."""
         now = self.now
         self._before = (now, self._offset_s, self._rate)
         self._offset_s, self._rate = now - rate * self._world.now, rate
 
     def in_world(self, local_s: float) -> float:
-        """When it is `local_s` on this clock, in the world's time."""
+        """Convert a reading of this clock to simulation time."""
         if self._before is not None and local_s < self._before[0]:
             return (local_s - self._before[1]) / self._before[2]
         return (local_s - self._offset_s) / self._rate

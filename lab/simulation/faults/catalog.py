@@ -1,8 +1,7 @@
-"""The faults of the simulation: what each does, how it heals, and how one knows that it took
-effect.
+"""The simulation's faults by name, and those that affect links, coordinators and the store.
 
-A fault that changed nothing is not counted: a cut must have held something up, a frozen process
-must have missed something, a killed one must have lived.
+A fault counts only if it took effect: a cut must have blocked something, a frozen process must have
+missed something, and a killed one must have been running.
 """
 
 from collections.abc import Callable, Iterable
@@ -30,6 +29,7 @@ from lab.simulation.faults.quorum import (
     witness_of,
 )
 from lab.simulation.net import Way
+from lab.simulation.store import Fate
 from lab.simulation.witness import way_to
 from protocol.names import AttemptId, NodeName
 
@@ -37,7 +37,7 @@ JOIN_AGAIN_S = 2.0
 
 
 class Fault(Protocol):
-    """One thing that breaks and heals. `begin` says whether it could be done at all."""
+    """A fault that can be injected and healed. `inject` returns False if it is not possible now."""
 
     def begin(self) -> bool: ...
 
@@ -48,7 +48,7 @@ class Fault(Protocol):
 
 @dataclass(slots=True)
 class Cut:
-    """Nothing passes on some ways of the network."""
+    """Block a set of network paths."""
 
     cluster: SimCluster
     ways: tuple[Way, ...]
@@ -73,7 +73,7 @@ class Cut:
 
 @dataclass(slots=True)
 class KillCoordinator:
-    """SIGKILL of whoever leads, and a restart."""
+    """SIGKILL the leader. Healing restarts it unless another coordinator is running."""
 
     cluster: SimCluster
     name: str = ""
@@ -95,7 +95,7 @@ class KillCoordinator:
 
 @dataclass(slots=True)
 class PauseCoordinator:
-    """SIGSTOP of whoever leads; with `rival`, another one leads meanwhile."""
+    """SIGSTOP the leader. With `with_takeover`, start the other coordinator meanwhile."""
 
     cluster: SimCluster
     rival: bool
@@ -121,7 +121,7 @@ class PauseCoordinator:
 
 @dataclass(slots=True)
 class Rival:
-    """A second coordinator starts while the first one leads."""
+    """Start a second coordinator while the first one leads."""
 
     cluster: SimCluster
     name: str = ""
@@ -137,7 +137,7 @@ class Rival:
         return True
 
     def end(self) -> None:
-        """The operators keep the one that leads."""
+        """Do nothing: the new leader stays."""
 
     def took_effect(self) -> bool:
         return self.cluster.truth.term > self.term
@@ -145,7 +145,7 @@ class Rival:
 
 @dataclass(slots=True)
 class StoreOutage:
-    """No request of the leader gets to the store, or no answer back."""
+    """Drop all requests and responses between the leader and the store."""
 
     cluster: SimCluster
     name: str = ""
@@ -165,14 +165,12 @@ class StoreOutage:
 
     def _said_nothing(self) -> int:
         fates = self.cluster.coordinators[self.name].store.fates
-        return sum(count for fate, count in fates.items() if fate.name != "ANSWERED")
+        return sum(count for fate, count in fates.items() if fate is not Fate.ANSWERED)
 
 
 @dataclass(slots=True)
 class SlyStore:
-    """Requests get lost, answers get lost, deeds come late: the leader does not know what became of
-    half of them.
-    """
+    """Make half of the leader's store requests indefinite: lost, unanswered or applied late."""
 
     cluster: SimCluster
     name: str = ""
@@ -195,12 +193,12 @@ class SlyStore:
 
     def _said_nothing(self) -> int:
         fates = self.cluster.coordinators[self.name].store.fates
-        return sum(count for fate, count in fates.items() if fate.name != "ANSWERED")
+        return sum(count for fate, count in fates.items() if fate is not Fate.ANSWERED)
 
 
 @dataclass(slots=True)
 class Storm:
-    """Datagrams get lost, come late and come twice."""
+    """Drop, delay and duplicate datagrams."""
 
     cluster: SimCluster
     before: int = 0
@@ -221,7 +219,7 @@ class Storm:
 
 @dataclass(slots=True)
 class Join:
-    """No fault, but a change when least expected: a spare node joins, and the votes change."""
+    """Add a spare node at a bad moment, which changes the votes."""
 
     cluster: SimCluster
     node: NodeName | None = None
@@ -236,13 +234,13 @@ class Join:
         return True
 
     def _ask(self) -> None:
-        """Again until it is done: the membership may be changing just then."""
+        """Retry until the node has joined: another membership change may be in progress."""
         if self.node in self.cluster.unjoined() and not self.is_over:
             self.cluster.ask(JoinNode(self.node))
             self.cluster.world.after(JOIN_AGAIN_S, self._ask)
 
     def end(self) -> None:
-        """Whoever has joined stays."""
+        """Stop retrying. A node that has joined stays."""
         self.is_over = True
 
     def took_effect(self) -> bool:
@@ -251,7 +249,7 @@ class Join:
 
 @dataclass(slots=True)
 class CancelMigration:
-    """Somebody cancels the attempt."""
+    """Cancel the migration attempt."""
 
     cluster: SimCluster
     attempt: AttemptId
@@ -264,7 +262,7 @@ class CancelMigration:
         self.accepted = isinstance(response, Accepted)
 
     def end(self) -> None:
-        """It is done at once, or not at all."""
+        """Do nothing: a cancellation is instantaneous."""
 
     def took_effect(self) -> bool:
         return self.accepted
@@ -277,7 +275,7 @@ def other_than(coordinator: str) -> str:
 def ways_of(
     cluster: SimCluster, senders: Iterable[str], receivers: Iterable[str]
 ) -> tuple[Way, ...]:
-    """Every way from one of `senders` to one of `receivers`, on all networks."""
+    """Return every path from one of `senders` to one of `receivers`, on all networks."""
     to = tuple(receivers)
     return tuple(
         (network, sender, receiver)
@@ -289,7 +287,7 @@ def ways_of(
 
 
 def cut_off(cluster: SimCluster, node: NodeName) -> Cut:
-    """The node hears nobody and nobody hears it."""
+    """Return a cut of all network traffic to and from the node."""
     others = cluster.hosts
     return Cut(cluster, (*ways_of(cluster, [node], others), *ways_of(cluster, others, [node])))
 
@@ -299,12 +297,12 @@ def cut_between(cluster: SimCluster, one: str, other: str) -> Cut:
 
 
 def drop_outbound(cluster: SimCluster, node: NodeName) -> Cut:
-    """The node hears everybody, and nobody hears it."""
+    """Return a cut of everything that the node sends."""
     return Cut(cluster, ways_of(cluster, [node], cluster.hosts))
 
 
 def drop_inbound(cluster: SimCluster, node: NodeName) -> Cut:
-    """Everybody hears the node, and it hears nobody."""
+    """Return a cut of everything that is sent to the node."""
     return Cut(cluster, ways_of(cluster, cluster.hosts, [node]))
 
 
@@ -314,7 +312,7 @@ def cut_from_coordinators(cluster: SimCluster, node: NodeName) -> Cut:
 
 
 def cut_witness(cluster: SimCluster, node: NodeName) -> Cut:
-    """The node does not reach the witness, which others may."""
+    """Return a cut between the node and the witness. Other nodes are not affected."""
     return Cut(cluster, (way_to(node),) if witness_of(cluster) is not None else ())
 
 
@@ -336,7 +334,7 @@ NODE_FAULTS: dict[str, Callable[[SimCluster, NodeName], Fault]] = {
     "evict": evict,
     "stop-node": stop_node,
 }
-"""Faults of one node."""
+"""Faults that target one node."""
 
 LAB_FAULTS: dict[str, Callable[[SimCluster], Fault]] = {
     "kill-coordinator": KillCoordinator,
@@ -353,10 +351,10 @@ LAB_FAULTS: dict[str, Callable[[SimCluster], Fault]] = {
     "set-quorum": new_quorum,
     "set-weight": new_weight,
 }
-"""Faults of what all share."""
+"""Faults of shared components, and cluster-wide changes."""
 
 ATTEMPT_FAULTS = ("cut", "cancel")
-"""Faults that need a migration to hurt."""
+"""Faults that need a migration in progress."""
 
 FAULTS = (*NODE_FAULTS, *LAB_FAULTS, *ATTEMPT_FAULTS)
 """Names from `lab.faults.catalog`. Seeds draw by position, so the order must not change."""

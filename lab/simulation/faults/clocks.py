@@ -1,4 +1,4 @@
-"""Faults of time: a node's clock runs at another rate, or a host's wall clock is set."""
+"""Clock faults: drift on a node, and a wall-clock step on the coordinators' hosts."""
 
 from dataclasses import dataclass
 
@@ -6,18 +6,18 @@ from lab.simulation.cluster import SimCluster
 from protocol.names import NodeName
 
 WALL_JUMP_S = 288.0
-"""As far as people and broken time servers set clocks; rules of the field count in minutes."""
+"""A step such as an operator or a faulty time server makes. Failover policies count in minutes."""
 
 
 @dataclass(slots=True)
 class TurnClock:
-    """The clock of a node runs as far off as leases allow for, on the other side than before."""
+    """Run a node's clock at the maximum drift that leases allow, opposite to its normal drift."""
 
     cluster: SimCluster
     node: NodeName
     began_s: float = 0.0
     off_s: float = 0.0
-    """How much the clock went wrong, beside the one that it would have been."""
+    """The error that accumulated during the fault."""
 
     def begin(self) -> bool:
         clock = self.cluster.machines[self.node].clock
@@ -39,8 +39,8 @@ class TurnClock:
 
 @dataclass(slots=True)
 class SetWallClock:
-    """Somebody sets the wall clock of all hosts of coordinators back, and whoever leads begins
-    anew: it believes the new time, and the rows have the old one.
+    """Set the wall clock back on all coordinator hosts and restart the leader, so that the rows
+    have timestamps from its future.
     """
 
     cluster: SimCluster
@@ -58,7 +58,7 @@ class SetWallClock:
         return True
 
     def end(self) -> None:
-        """It is set forward again; who leads now finds out when it begins anew."""
+        """Set the clocks forward again. The leader sees that only after its next restart."""
         for each in self.cluster.coordinators.values():
             each.wall_set_s += WALL_JUMP_S
 

@@ -1,5 +1,5 @@
-"""Faults of the wires between two ends of a migration: connections are reset, pages get through
-slowly, everything comes late, a wire comes and goes.
+"""Network faults between the ends of a migration: connection reset, limited bandwidth, delay and
+flapping.
 """
 
 from dataclasses import dataclass
@@ -10,7 +10,7 @@ from lab.simulation.net import Way
 from protocol.names import AttemptId, NodeName
 
 NARROW = 0.05
-"""Which part of its pages a narrow wire still takes."""
+"""The fraction of the bandwidth that remains while it is limited."""
 
 LATE_S = 0.3
 FLAPS_S = 0.4
@@ -18,7 +18,7 @@ FLAPS_S = 0.4
 
 @dataclass(slots=True)
 class Reset:
-    """The connections of one migration end, as one node sees it; nothing else is wrong."""
+    """Reset one migration's connections at one node, without any other effect."""
 
     cluster: SimCluster
     node: NodeName
@@ -31,11 +31,11 @@ class Reset:
         if streams is None or not streams.stands:
             return False
         self.was_reset = True
-        self.cluster.world.after(0.0, streams.broken, "it was reset")
+        self.cluster.world.after(0.0, streams.broken, "the connection was reset")
         return True
 
     def end(self) -> None:
-        """The source connects again, if it may."""
+        """Do nothing: the source reconnects if it is allowed to."""
 
     def took_effect(self) -> bool:
         return self.was_reset
@@ -43,7 +43,7 @@ class Reset:
 
 @dataclass(slots=True)
 class Narrow:
-    """The wires take a twentieth of the pages that they took."""
+    """Reduce migration throughput to a twentieth."""
 
     cluster: SimCluster
     before: int = 0
@@ -62,7 +62,7 @@ class Narrow:
 
 @dataclass(slots=True)
 class Late:
-    """All that is sent on some ways comes a third of a second later."""
+    """Add `EXTRA_DELAY_S` to everything that is sent on some paths."""
 
     cluster: SimCluster
     ways: tuple[Way, ...]
@@ -83,13 +83,13 @@ class Late:
 
 @dataclass(slots=True)
 class Flap:
-    """Some ways are cut, and whole again, over and over."""
+    """Cut and heal some paths in alternation."""
 
     cluster: SimCluster
     ways: tuple[Way, ...]
     before: int = 0
     cut: Cut | None = None
-    """The one that lasts now."""
+    """The current cut; None while the paths are up."""
 
     is_over: bool = False
 

@@ -1,4 +1,4 @@
-"""Faults of one node: its agent is killed or sleeps, its workers die, its disk is empty."""
+"""Node faults: a killed or frozen agent, a crashed worker, a wiped state folder."""
 
 from dataclasses import dataclass
 
@@ -8,15 +8,15 @@ from lab.simulation.cluster import SimCluster
 from protocol.names import NodeName, VmName
 
 KILLED_WITHIN_S = 8.0
-"""How long a process sleeps before somebody loses patience and kills it."""
+"""Longest time that a process stays frozen before it is killed."""
 
 ORPHANS_SLEEP_S = 1.5
-"""How long workers sleep on after their agent was killed and began anew."""
+"""Longest time that workers stay frozen after their agent was killed and restarted."""
 
 
 @dataclass(slots=True)
 class KillAgent:
-    """SIGKILL, and a restart with the node's own disk."""
+    """SIGKILL the agent. Healing restarts it with its state intact."""
 
     cluster: SimCluster
     node: NodeName
@@ -39,7 +39,7 @@ class KillAgent:
 
 @dataclass(slots=True)
 class Freeze:
-    """SIGSTOP of the agent alone, or of the whole machine, workers too."""
+    """SIGSTOP the agent, and with `with_workers` its workers too."""
 
     cluster: SimCluster
     node: NodeName
@@ -63,7 +63,7 @@ class Freeze:
 
 @dataclass(slots=True)
 class StorageFails:
-    """The disks cannot be opened at the next S10 of this node."""
+    """Fail the next storage handover (S10) to this node."""
 
     cluster: SimCluster
     node: NodeName
@@ -84,8 +84,9 @@ class StorageFails:
 
 @dataclass(slots=True)
 class KillFrozen:
-    """SIGKILL of an agent that is stopped; with `with_workers` its workers sleep on, and a new life
-    begins before they end.
+    """Freeze the agent, then SIGKILL it.
+
+    With `with_workers`, its workers stay frozen until after the next incarnation has started.
     """
 
     cluster: SimCluster
@@ -126,7 +127,10 @@ class KillFrozen:
 
 @dataclass(slots=True)
 class LoseState:
-    """The agent is killed and its state folder is lost: the node joins anew, if it is let in."""
+    """Kill the agent and wipe its state folder.
+
+    It rejoins from scratch if the coordinator admits it.
+    """
 
     cluster: SimCluster
     node: NodeName
@@ -149,7 +153,7 @@ class LoseState:
 
 @dataclass(slots=True)
 class LoseWorker:
-    """A worker dies by itself; half of the time somebody stops and starts the VM at once."""
+    """Crash a worker. With probability 0.5 an operator then stops and starts the VM at once."""
 
     cluster: SimCluster
     node: NodeName
@@ -160,7 +164,8 @@ class LoseWorker:
         if machine.agent is None or not machine.workers:
             return False
         self.vm = machine.random.choice(machine.workers).vm
-        # Not between two actions of its own agent: that hears of a death like of all else.
+        # Defer it, so that it does not fall between two actions of the agent, which learns of a
+        # crash through an event.
         self.cluster.world.after(0.0, self._strike, machine.agent.incarnation)
         return True
 
@@ -175,7 +180,7 @@ class LoseWorker:
             self.cluster.world.after(after_s, self.cluster.ask, StartVm(vm))
 
     def end(self) -> None:
-        """The coordinator has it started anew."""
+        """Do nothing: the coordinator restarts the VM."""
 
     def took_effect(self) -> bool:
         return self.vm is not None

@@ -1,4 +1,4 @@
-"""What people do to a migration that is under way: nothing is broken, but the moment is bad."""
+"""Valid operator requests that interfere with a migration in progress."""
 
 from dataclasses import dataclass
 
@@ -21,7 +21,10 @@ from protocol.names import AttemptId, NodeName, Verify, VmName
 
 @dataclass(slots=True)
 class CancelTwice:
-    """Two people cancel the same attempt at once: it ends once, and both hear the same."""
+    """Cancel the same attempt twice at once.
+
+    It must end once, and both requests must get a response.
+    """
 
     cluster: SimCluster
     attempt: AttemptId
@@ -37,29 +40,29 @@ class CancelTwice:
         self.accepted += isinstance(response, Accepted)
 
     def end(self) -> None:
-        """It is done at once, or not at all."""
+        """Do nothing: a cancellation is instantaneous."""
 
     def took_effect(self) -> bool:
         return self.answers == 2 and self.accepted > 0
 
 
 def stop_vm(cluster: SimCluster, vm: VmName) -> Change:
-    """Somebody turns it off while it moves, and on again."""
+    """Stop the VM while it migrates. Healing starts it again."""
     return Change(cluster, [StopVm(vm)], [StartVm(vm)])
 
 
 def send_back(cluster: SimCluster, vm: VmName, source: NodeName) -> Change:
-    """It shall return to where it came from, as soon as that may be asked."""
+    """Migrate the VM back to its source as soon as that request is accepted."""
     return Change(cluster, [MigrateVm(vm, source, DEFAULT_POLICY, Verify.FULL)])
 
 
 def drain(cluster: SimCluster, node: NodeName) -> Change:
-    """A node is paused, and all that it has must go."""
+    """Pause and drain a node. Healing resumes it."""
     return Change(cluster, [PauseNode(node, drain=True)], [ResumeNode(node)])
 
 
 def turn_clocks(cluster: SimCluster) -> Change:
-    """Leases last longer from now on, and then as long as before."""
+    """Raise the heartbeat threshold, which lengthens leases. Healing restores it."""
     threshold = cluster.setting.timing.threshold
     longer = SetProperties((("SameSubnetThreshold", threshold + 2),))
     return Change(cluster, [longer], [SetProperties((("SameSubnetThreshold", threshold),))])

@@ -1,4 +1,4 @@
-"""Faults of the witness, and what operators do to votes when it is least expected."""
+"""Witness faults, and badly timed operator changes to votes and membership."""
 
 from dataclasses import dataclass, field, replace
 from random import Random
@@ -22,7 +22,7 @@ ASK_AGAIN_S = 2.0
 
 
 def witness_of(cluster: SimCluster) -> SimWitness | None:
-    """The witness whose vote counts now."""
+    """Return the witness of the latest view, or None."""
     view = cluster.checker.view
     witness = None if view is None else view["votes"]["witness"]
     return None if witness is None else cluster.witnesses[witness[2]]
@@ -30,7 +30,7 @@ def witness_of(cluster: SimCluster) -> SimWitness | None:
 
 @dataclass(slots=True)
 class WitnessDown:
-    """Nobody can read or write it."""
+    """Make the witness unreachable for all nodes."""
 
     cluster: SimCluster
     witness: SimWitness | None = None
@@ -54,7 +54,7 @@ class WitnessDown:
 
 @dataclass(slots=True)
 class SlyWitness:
-    """Its answers get lost, and writes are done long after their writer gave up."""
+    """Lose witness requests and responses, and apply writes after their writer has timed out."""
 
     cluster: SimCluster
     witness: SimWitness | None = None
@@ -89,8 +89,9 @@ class SlyWitness:
 
 @dataclass(slots=True)
 class Change:
-    """No fault, but a change that operators want at a bad moment: one request after the other,
-    again and again until it is accepted or they give up.
+    """Operator requests at a bad moment.
+
+    They are submitted in order, each retried until it is accepted or the fault is healed.
     """
 
     cluster: SimCluster
@@ -116,7 +117,7 @@ class Change:
             self.todo.pop(0)
 
     def end(self) -> None:
-        """What was done stays, but for what would keep a node out."""
+        """Stop retrying and submit the `undo` requests. All other changes stay."""
         self.is_over = True
         for request in self.undo:
             self.cluster.ask(request)
@@ -126,18 +127,18 @@ class Change:
 
 
 def new_quorum(cluster: SimCluster) -> Change:
-    """Another mode, with the witness that it needs."""
+    """Switch to another quorum mode, with the witness that it needs."""
     view, random = cluster.checker.view, _random(cluster)
     mode = None if view is None else view["votes"]["mode"]
     modes = [other for other in QuorumMode if other.value != mode]
     if mode not in (QuorumMode.NODE_AND_DISK.value, QuorumMode.DISK_ONLY.value):
-        modes.remove(QuorumMode.DISK_ONLY)  # the only vote is given to no disk that has none yet
+        modes.remove(QuorumMode.DISK_ONLY)  # disk-only needs a disk that already has a vote
     chosen = random.choice(modes)
     return Change(cluster, [SetQuorum(chosen, WITNESS_OF[chosen])])
 
 
 def new_weight(cluster: SimCluster) -> Change:
-    """A node loses its vote, or gets it back."""
+    """Toggle the vote of a random node."""
     view, random = cluster.checker.view, _random(cluster)
     if view is None:
         return Change(cluster, [])
@@ -146,15 +147,15 @@ def new_weight(cluster: SimCluster) -> Change:
 
 
 def evict(cluster: SimCluster, node: NodeName) -> Change:
-    """Remove a node for good; operators let it join again some time later."""
+    """Evict a node. `Operators` adds it again later."""
     return Change(cluster, [EvictNode(node)])
 
 
 def stop_node(cluster: SimCluster, node: NodeName) -> Change:
-    """Stop a node's cluster service, and start it again."""
+    """Stop a node's cluster service. Healing starts it again."""
     return Change(cluster, [StopNode(node)], [StartNode(node)])
 
 
 def _random(cluster: SimCluster) -> Random:
-    """Chance that depends on nothing but the moment."""
+    """Return a generator that depends only on the seed and the current time."""
     return Random(f"{cluster.world.seed}/{cluster.world.now:.6f}")

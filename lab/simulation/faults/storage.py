@@ -1,4 +1,4 @@
-"""Faults of shared storage: paths, the san, keys, and whoever owns a volume."""
+"""Shared-storage faults: of paths, the SAN, registration keys and volume owners."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -18,7 +18,9 @@ def _san(cluster: SimCluster) -> SimSan:
 
 
 def owner_of_a_volume(cluster: SimCluster, node: NodeName) -> NodeName:
-    """The owner of some volume, or `node` where none has one."""
+    """Return one of the disk owners, picked by the position of `node`, or `node` if there is
+    none.
+    """
     rows = cluster.storage_checks.disks
     owners = sorted({row["owner"] for row in rows.values() if row["owner"]})
     at = sorted(cluster.machines).index(node)
@@ -27,7 +29,7 @@ def owner_of_a_volume(cluster: SimCluster, node: NodeName) -> NodeName:
 
 @dataclass(slots=True)
 class LosePath:
-    """The node's connections to the san are reset, and no new ones are taken."""
+    """Reset the node's connections to the SAN and refuse new ones."""
 
     cluster: SimCluster
     node: NodeName
@@ -50,7 +52,7 @@ class LosePath:
 
 @dataclass(slots=True)
 class PauseSan:
-    """SIGSTOP of the san: nothing is answered, nothing is lost."""
+    """SIGSTOP the SAN. Commands are delayed, and no data is lost."""
 
     cluster: SimCluster
     before: int = 0
@@ -73,7 +75,10 @@ class PauseSan:
 
 @dataclass(slots=True)
 class CrashSan:
-    """SIGKILL of the san: what was not on stable storage is lost or torn, then it starts again."""
+    """SIGKILL the SAN: writes that are not on stable storage can be lost or torn.
+
+    Healing restarts it.
+    """
 
     cluster: SimCluster
     crashed: bool = False
@@ -94,7 +99,7 @@ class CrashSan:
 
 @dataclass(slots=True)
 class SlowDisk:
-    """Every command takes up to a second."""
+    """Make each operation on the medium take up to 0.6 s."""
 
     cluster: SimCluster
     before: int = 0
@@ -113,9 +118,9 @@ class SlowDisk:
 
 @dataclass(slots=True)
 class StealKey:
-    """Somebody preempts the node's key on a disk: that life may never write to it again.
+    """Preempt the node's key on a disk, so that this incarnation can never write to it again.
 
-    Its end is a new life, as an operator would give it.
+    Healing restarts the agent, as an operator would.
     """
 
     cluster: SimCluster
@@ -152,7 +157,9 @@ class StealKey:
 
 @dataclass(slots=True)
 class FreezeWriting:
-    """The whole machine is stopped between a write's decision and its way to the san."""
+    """Freeze the whole machine after it has issued a write and before the write is sent to the
+    SAN.
+    """
 
     cluster: SimCluster
     node: NodeName
@@ -206,7 +213,7 @@ STORAGE_FAULTS: dict[str, Callable[[SimCluster, NodeName], Fault]] = {
     "pause-and-takeover": lambda cluster, _: PauseCoordinator(cluster, rival=True),
     "faulty-network": lambda cluster, _: Storm(cluster),
 }
-"""What hurts a lab with shared disks; faults of nodes are there as what makes ownership move."""
+"""The faults of a lab with shared disks. Node faults are included because they move ownership."""
 
 DRAW_ORDER = (
     "kill-san",
@@ -228,4 +235,4 @@ DRAW_ORDER = (
     "preempt-key",
     "faulty-network",
 )
-"""Storage seeds draw from this by position: any change gives every seed another run."""
+"""Storage seeds draw from this by position, so any change alters every seed's run."""

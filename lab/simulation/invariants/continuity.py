@@ -1,4 +1,6 @@
-"""Whether a copy of a VM may begin where it begins: anew, or with the memory of the one before."""
+"""Check that a new copy of a VM either boots afresh or continues from the previous copy's
+memory.
+"""
 
 from collections.abc import Mapping
 
@@ -10,45 +12,47 @@ from protocol.names import AttemptId
 def check_follows(
     worker: SimWorker, last: SimWorker, sources: Mapping[AttemptId, SimWorker]
 ) -> None:
-    """Another copy ran before: this one starts anew under a higher epoch, or goes on where that one
-    stopped.
+    """Check `worker` against `last`, the copy that ran before it.
+
+    It must boot at a higher epoch or resume from the memory that `last` had. Raises Violation
+    otherwise.
     """
     last.advance()
     if worker.is_cold:
         if worker.epoch <= last.epoch:
             raise Violation(
                 "I2",
-                f"{worker.vm} starts anew under epoch {worker.epoch}, after epoch {last.epoch}",
+                f"{worker.vm} boots at epoch {worker.epoch} after it ran at epoch {last.epoch}",
             )
     elif worker.is_restored:
         _was_saved(worker, last)
     elif worker.attempt is None:
         raise Violation(
-            "I9", f"{worker.vm} returns on {worker.incarnation} from before a hand-over"
+            "I9", f"{worker.vm} resumes on {worker.incarnation} after another copy has run"
         )
     else:
         _travelled(worker, sources[worker.attempt], last)
 
 
 def _was_saved(worker: SimWorker, last: SimWorker) -> None:
-    """Its pages were in a file: they are those of the copy that ran last, and nobody used them."""
+    """Check that a restored copy has the pages of the copy that ran last, and a higher epoch."""
     if worker.pages != last.pages or worker.epoch <= last.epoch:
         raise Violation(
             "I32",
-            f"{worker.vm} goes on with {worker.steps} steps on {worker.incarnation} under epoch"
-            f" {worker.epoch}, after {last.steps} steps under epoch {last.epoch}",
+            f"{worker.vm} was restored on {worker.incarnation} at step {worker.steps}, epoch "
+            f"{worker.epoch}, but last ran at step {last.steps}, epoch {last.epoch}",
         )
 
 
 def _travelled(worker: SimWorker, source: SimWorker, last: SimWorker) -> None:
-    """Its pages are the source's, to the last one."""
+    """Check that a migrated copy has exactly the source's pages, and that those are not stale."""
     if worker.memory != source.pages:
         raise Violation(
             "I5",
-            f"the memory of {worker.vm} on {worker.incarnation} is not what it was on"
-            f" {source.incarnation}: {worker.steps} steps and {source.steps}",
+            f"the memory of {worker.vm} on {worker.incarnation} (step {worker.steps}) differs "
+            f"from that on {source.incarnation} (step {source.steps})",
         )
     if source is last:
         return
     if not source.is_cold or worker.epoch <= last.epoch:
-        raise Violation("I16", f"{worker.vm} goes on with pages from before it ran elsewhere")
+        raise Violation("I16", f"{worker.vm} resumes from stale memory: it has run elsewhere since")

@@ -1,4 +1,4 @@
-"""The promise about a guest's time: what an attempt takes from it, it has back when that ends."""
+"""Check that a guest is no longer throttled once its migration has ended (I10)."""
 
 from collections.abc import Iterable, Mapping
 from typing import Any
@@ -10,12 +10,15 @@ from lab.simulation.invariants.votes import Violation
 def check_throttle(
     attempt: int, copies: Iterable[SimWorker], vms: Mapping[str, Mapping[str, Any]]
 ) -> None:
-    """Both ends have told that `attempt` is over; the VM may be in the next one by now."""
+    """Check the VM's copies after both ends have closed `attempt`.
+
+    A VM that is already in a later attempt is skipped.
+    """
     for worker in copies:
         row = vms.get(worker.vm)
         if worker.throttle and worker.is_running() and row and row["attempt"] in (None, attempt):
             raise Violation(
                 "I10",
-                f"attempt {attempt} is over, and {worker.vm} loses {worker.throttle:g} of its time"
-                f" on {worker.incarnation}",
+                f"attempt {attempt} has ended, but {worker.vm} is still throttled by "
+                f"{worker.throttle:.0%} on {worker.incarnation}",
             )

@@ -1,8 +1,8 @@
-"""Counts votes the slow way, from what nodes and witnesses really have on their disks: nobody's
-word, and no code of the coordinator, is believed.
+"""An independent vote count from what nodes and witnesses have stored, without coordinator code.
 
-A view that holds needs more than half of all votes of its own configuration and of the one that
-held before; a witness counts once, and only if it was written by a member before that said so.
+A committed view needs a majority in its own vote configuration and in that of the previous
+committed view. The witness counts once, and only if a member wrote the view to it and acknowledged
+with its vote.
 """
 
 import collections
@@ -36,22 +36,29 @@ class Violation(AssertionError):
 
 
 class Ballots:
-    """Who has acknowledged which view, and what each witness remembers."""
+    """Tracks view acknowledgements and witness writes, and recounts the votes of each committed
+    view.
+    """
 
     def __init__(self) -> None:
         self.exempt: list[str] = []
-        """Views that an operator forced: no vote stands behind them, and the verdict says so."""
+        """A message for each forced quorum.
+
+        Forced views are not counted, and the run's log says so.
+        """
 
         self._acked: dict[int, dict[Incarnation, int]] = collections.defaultdict(dict)
-        """The index of the votes on the disk of whoever acknowledged a view, at that moment."""
+        """By view and incarnation: the vote configuration index on disk when it acknowledged."""
 
         self._by_witness: dict[int, set[Incarnation]] = collections.defaultdict(set)
         self._written: dict[tuple[str, Incarnation], ViewNumber] = {}
 
-    # ---- what is seen
+    # ---- observations
 
     def watch(self, witness: "SimWitness") -> None:
-        """Remember up to which view each holder has written this witness, its release included."""
+        """Track the highest view that each holder has written to `witness`, including on
+        release.
+        """
 
         def written(before: Any, record: Any) -> None:
             if record is None:
@@ -64,12 +71,12 @@ class Ballots:
         witness.on_write.append(written)
 
     def acknowledged(self, message: ViewAcked, disk: NodeRecord) -> None:
-        """A node says that it lives by a view, which its disk has to say, too."""
+        """Record an acknowledgement, and check that the node has persisted the view."""
         if disk.view < message.view:
             raise Violation(
                 "I22",
-                f"{message.incarnation} acknowledges view {message.view},"
-                f" and its disk knows {disk.view}",
+                f"{message.incarnation} acknowledged view {message.view} with only view "
+                f"{disk.view} on disk",
             )
         index = 0 if disk.votes is None else disk.votes.index
         self._acked[message.view].setdefault(message.incarnation, index)
@@ -81,19 +88,22 @@ class Ballots:
         after = 0 if new.votes is None else new.votes.index
         if after < before:
             raise Violation(
-                "I18", f"{node} knew vote configuration {before} and goes back to {after}"
+                "I18", f"the vote configuration on {node} went from {before} back to {after}"
             )
 
-    # ---- the count
+    # ---- counting
 
     def view_holds(self, view: Value, before: Value | None) -> None:
-        """`view` was written as one that holds, after `before`, the one that held until then."""
+        """Check the quorum of the newly committed `view`.
+
+        `before` is the previous committed view.
+        """
         if view["votes"]["forced"]:
             if (before is None) or not before["votes"]["forced"]:
                 members = ", ".join(member["node"] for member in view["members"])
                 self.exempt.append(
-                    f"view {view['number']} of {members} was forced by an operator's oath:"
-                    " nothing is demanded of its votes, nor of guests elsewhere"
+                    f"view {view['number']} of {members} was forced by an operator: its votes and "
+                    "guests outside it are not checked"
                 )
             return
         configs = [view["votes"]]
@@ -120,15 +130,20 @@ class Ballots:
         if 2 * have <= total:
             raise Violation(
                 "I7",
-                f"view {number} holds with {have} of {total} votes of configuration"
-                f" {config['index']}, those of {sorted(voters) or 'nobody'}",
+                f"view {number} was committed with {have} of {total} votes in configuration "
+                f"{config['index']}, from {sorted(voters) or 'no node'}",
             )
         kept = self._acked[number].values()
         if config is view["votes"] and min(kept, default=config["index"]) < config["index"]:
-            raise Violation("I22", f"somebody acknowledged view {number} without keeping its votes")
+            raise Violation(
+                "I22",
+                f"a node acknowledged view {number} without persisting its vote configuration",
+            )
 
     def _witness_acked(self, path: str, number: int, lives: Iterable[Incarnation]) -> bool:
-        """A member has written this view to this very witness, and then said so."""
+        """Return whether a member wrote this view to the witness at `path` and acknowledged with
+        its vote.
+        """
         return any(
             life in self._by_witness[number] and self._written.get((path, life), 0) >= number
             for life in lives

@@ -1,7 +1,7 @@
-"""From a seed to a lab, and to faults that hurt it: at any time, and at every step of a migration.
+"""Derive a cluster configuration and random faults from a seed.
 
-Faults go on until enough of them took effect and enough migrations came as far as their switch;
-then all heals.
+Faults are injected at random times and at chosen migration steps. `seeds` keeps them coming until
+enough have taken effect and enough migrations have reached switchover.
 """
 
 import collections
@@ -25,22 +25,22 @@ from lab.simulation.store import Trouble
 from protocol.names import AttemptId, NodeName, Personality, QuorumMode, Step, Timing
 
 NO_STEP = "none"
-"""Where a fault is counted that met no migration."""
+"""The step under which a fault is counted if no migration was in progress."""
 
 ARMED_MAX_S = 45.0
-"""How long a fault waits for its step; then another one is thought of."""
+"""How long a planned fault waits for its step before it is discarded."""
 
 ACTIVE_MAX = 3
 DISTRIBUTION_OF_LENGTHS_S = ((0.05, 1.0), (1.0, 6.0), (6.0, 15.0), (15.0, 40.0))
 RATE_OFF_MAX = 0.004
 AIMED_MAX = 9
-"""How often a cell is aimed at before chance takes over."""
+"""How often the target cell is tried before all faults become random."""
 
 CODED_EVERY = 10
-"""In every tenth lab each message becomes bytes on its way."""
+"""One seed in this many encodes and decodes every message."""
 
 MIXED = ("Xeon 5500", "Xeon 5500", "Xeon 5400", "Opteron 6200")
-"""What the nodes of labs have where processors differ; of three, two are by the same maker."""
+"""Processor models for mixed clusters: two from Intel and one from AMD."""
 
 MODES = (
     *[QuorumMode.NODE_MAJORITY] * 2,
@@ -48,12 +48,12 @@ MODES = (
     *[QuorumMode.NODE_AND_SHARE] * 2,
     QuorumMode.DISK_ONLY,
 )
-"""What a seed chooses its first quorum mode from; operators change it later."""
+"""Initial quorum modes, weighted. The `set-quorum` fault changes the mode later."""
 
 
 def setting_of(seed: int, aim: "Cell | None" = None) -> Setting:
-    """A lab of two to seven nodes, spare ones among them, a way to count votes, coordinators on
-    hosts of their own or on nodes, clocks that differ, and weather.
+    """Return the seed's configuration: two to seven nodes, spares, quorum mode, coordinator hosts,
+    clock drift, and network and store noise. The cluster has what the fault in `target` needs.
     """
     random = Random(f"{seed}/setting")
     mode = random.choice(MODES[2:] if aim is not None and "witness" in aim[0] else MODES)
@@ -96,7 +96,7 @@ def setting_of(seed: int, aim: "Cell | None" = None) -> Setting:
 
 @dataclass(slots=True)
 class Struck:
-    """A fault that was begun, and the step of the migration that it met."""
+    """An injected fault, and the migration step at which it happened."""
 
     name: str
     step: str
@@ -106,7 +106,9 @@ class Struck:
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """The next fault: which, on whom, how long, and at which step (None: at once)."""
+    """A planned fault: its name, the victim's role, its duration, and its step (None:
+    immediately).
+    """
 
     name: str
     role: str
@@ -115,7 +117,7 @@ class Plan:
 
 
 Cell = tuple[str, Step]
-"""A fault, and the step of a migration that it meets."""
+"""A cell of the coverage table: a fault and a migration step."""
 
 CELLS: tuple[Cell, ...] = tuple(
     (fault, step)
@@ -123,13 +125,13 @@ CELLS: tuple[Cell, ...] = tuple(
     for step in list(Step)[1:]
     if fault != "storage-fails" or step in (Step.RESERVE, Step.ROUND)
 )
-"""All that can meet; storage fails at S10 if it was told so before."""
+"""All possible cells. `storage-fails` must be armed before the storage handover that it fails."""
 
 
 class Chaos:
-    """Hurts a cluster by a seed's own chance, until it is told to stop.
+    """Injects seeded random faults into a cluster until it is stopped.
 
-    With `aim` it tries that cell first, and chance has the rest.
+    With `target`, it tries to hit that cell first.
     """
 
     def __init__(
@@ -152,7 +154,7 @@ class Chaos:
         self._rest()
 
     def stop(self) -> None:
-        """Heal everything, in another order than it was broken."""
+        """Stop injecting, and heal the active faults in random order."""
         self.goes_on, self._armed = False, None
         active = [struck for struck in self.struck if not struck.is_over]
         self.random.shuffle(active)
@@ -164,10 +166,10 @@ class Chaos:
         return [struck for struck in self.struck if struck.fault.took_effect()]
 
     def coverage(self) -> collections.Counter[tuple[str, str]]:
-        """How often each fault took effect at each step."""
+        """Count the faults that took effect, by (step, fault name)."""
         return collections.Counter((struck.step, struck.name) for struck in self.effective())
 
-    # ---- one fault after the other
+    # ---- scheduling
 
     def _rest(self) -> None:
         self.cluster.world.after(self.random.uniform(*self._rest_s), self._next)
@@ -229,14 +231,15 @@ class Chaos:
         if plan is None or plan.step is not step:
             return
         self._armed = None
-        # Now, between two actions of whoever has come to the step, or a moment later.
+        # Inject either now, between two actions of the process that reached the step, or just
+        # after.
         delay_s = self.random.choice([0.0, self.random.uniform(0.0, 0.02)])
         if delay_s:
             self.cluster.world.after(delay_s, self._strike, plan, attempt, step.value)
         else:
             self._strike(plan, attempt, step.value)
 
-    # ---- strike and heal
+    # ---- injection and healing
 
     def _strike(self, plan: Plan, attempt: AttemptId | None, step: str) -> None:
         if not self.goes_on:
@@ -246,7 +249,9 @@ class Chaos:
             return
         struck = Struck(plan.name, step if attempt is not None else self._step_now(), fault)
         self.struck.append(struck)
-        self.cluster.tell(f"# {plan.name} ({plan.role}) at {struck.step} for {plan.lasts_s:.2f} s")
+        self.cluster.tell(
+            f"# {plan.name} ({plan.role}) for {plan.lasts_s:.2f} s{_describe_step(struck.step)}"
+        )
         self.cluster.world.after(plan.lasts_s, self._heal, struck)
 
     def _heal(self, struck: Struck) -> None:
@@ -255,7 +260,7 @@ class Chaos:
             struck.fault.end()
 
     def _step_now(self) -> str:
-        """The step of a migration that is under way."""
+        """Return the step of the latest migration in progress, or `NO_STEP`."""
         for number, row in sorted(self.cluster.checker.attempts.items(), reverse=True)[:3]:
             step = self.cluster.steps.get(AttemptId(number))
             if row["ended_at"] is None and step is not None:
@@ -283,3 +288,7 @@ class Chaos:
             others = [node for node in nodes if node not in (row["source"], row["target"])]
             nodes = others or nodes
         return self.random.choice(nodes)
+
+
+def _describe_step(step: str) -> str:
+    return "" if step == NO_STEP else f" while {Step(step).description} ({step})"

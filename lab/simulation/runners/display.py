@@ -1,6 +1,4 @@
-"""Seeds as people see them: a bar while they are played, the last words of one that went wrong, and
-how to see it again.
-"""
+"""Run seeds in a process pool and print progress, failures and replay commands."""
 
 import multiprocessing
 import signal
@@ -15,7 +13,7 @@ LOG_LINES = 60
 
 
 class SeedReport(Protocol):
-    """What came of one seed, of whichever kind."""
+    """The result of one seed of any kind."""
 
     @property
     def seed(self) -> int: ...
@@ -37,7 +35,7 @@ class SeedReport(Protocol):
 
     @property
     def vague(self) -> str:
-        """What it was hurt by, for one that proves nothing."""
+        """What the run achieved, to explain why it is inconclusive."""
 
 
 R = TypeVar("R", bound=SeedReport)
@@ -46,14 +44,17 @@ T = TypeVar("T")
 
 
 def players(processes: int) -> Pool:
-    """Ctrl-C reaches them, too, and they leave it to the one that they play for: it ends them."""
+    """Return a process pool whose workers ignore Ctrl-C; the parent handles it and terminates
+    them.
+    """
     ignoring = signal.SIGINT, signal.SIG_IGN
     return multiprocessing.get_context("spawn").Pool(processes, signal.signal, ignoring)
 
 
 def played(play: Callable[[int], R], seeds: Iterable[int], processes: int = 2) -> Iterator[R]:
-    """Reports in the order of the seeds, so that it does not matter how many processes there are;
-    with one in this very one.
+    """Yield the reports in seed order, however many processes there are.
+
+    With one, run in this process.
     """
     if processes == 1:
         yield from map(play, seeds)
@@ -69,7 +70,7 @@ def all_played(
     processes: int,
     console: Console,
 ) -> list[T]:
-    """What came of small stories, in their order, with a bar while they are played."""
+    """Run all cases in a process pool with a progress bar, and return the results in order."""
     wanted, found = list(stories), list[T]()
     columns = (TextColumn(what), BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())
     with Progress(*columns, console=console) as bar, players(processes) as pool:
@@ -81,7 +82,9 @@ def all_played(
 
 
 def shown(reports: Iterable[R], total: int, words: str, console: Console) -> list[R]:
-    """All `reports`, with a bar, and each that is not as it should be told at once."""
+    """Collect `reports` with a progress bar, printing each failed or inconclusive one as it
+    arrives.
+    """
     found = []
     columns = (TextColumn("seeds"), BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())
     with Progress(*columns, console=console) as bar:
@@ -99,7 +102,10 @@ def is_well(report: SeedReport) -> bool:
 
 
 def tell(report: SeedReport, words: str, console: Console, with_log: bool = True) -> None:
-    """What is wrong with a seed, its last words, and how to see it again: by `words`."""
+    """Print a seed's verdict.
+
+    For a failure, also print the end of its log and the replay command.
+    """
     if report.trouble:
         for line in report.log[-LOG_LINES:] if with_log else ():
             console.print(line, highlight=False, markup=False, soft_wrap=True)
@@ -108,11 +114,13 @@ def tell(report: SeedReport, words: str, console: Console, with_log: bool = True
     elif not report.is_conclusive:
         console.print(f"seed {report.seed} is inconclusive: {report.vague}")
     else:
-        console.print(f"seed {report.seed}: all promises kept, log {report.fingerprint[:16]}")
+        console.print(
+            f"seed {report.seed}: all invariants held, log hash {report.fingerprint[:16]}"
+        )
 
 
 def replayed(report: SeedReport, log: Iterable[str], words: str, console: Console) -> bool:
-    """Show the whole log of one seed, and what came of it; True if it is well."""
+    """Print one seed's full log and verdict. Return True if it passed."""
     for line in log:
         console.print(line, highlight=False, markup=False, soft_wrap=True)
     tell(report, words, console, with_log=False)
@@ -120,11 +128,11 @@ def replayed(report: SeedReport, log: Iterable[str], words: str, console: Consol
 
 
 def verdict(reports: Iterable[SeedReport]) -> list[str]:
-    """The last lines of a summary."""
+    """Return the closing lines of a summary."""
     known = list(reports)
     failed = sorted(report.seed for report in known if report.trouble)
     vague = sorted(r.seed for r in known if not r.trouble and not r.is_conclusive)
     return [
-        f"slowest to be well again: {max((r.settled_s for r in known), default=0.0):.0f} s",
-        f"broken: {failed or 'none'}; inconclusive: {vague or 'none'}",
+        f"slowest recovery: {max((r.settled_s for r in known), default=0.0):.0f} s",
+        f"failed: {failed or 'none'}; inconclusive: {vague or 'none'}",
     ]

@@ -1,5 +1,5 @@
-"""Plays one shape of a broken network: a calm lab with a VM on each node, the cuts, what has to
-come of them in time, and the healing.
+"""Run one network partition: start a VM on each node, apply the cuts, check the expected outcome
+and its time bound, heal, and check recovery.
 """
 
 from collections.abc import Iterator
@@ -25,14 +25,14 @@ from protocol.names import NodeName, QuorumMode, Timing, VmName
 TIMING = Timing(1.0, 3, grace_s=12.0)
 SIZES = (3, 4, 5, 7)
 NOBODY_S = 17.0
-"""How long a break lasts of which nothing is promised but safety."""
+"""Duration of a partition for which only safety is guaranteed."""
 
 LOOK_S = 0.5
 
 
 @dataclass(frozen=True, slots=True)
 class Played:
-    """What came of one shape: without `trouble`, all that was promised, within the bounds."""
+    """The result of one partition. `failure` is empty if all expectations were met in time."""
 
     name: str
     events: int
@@ -54,7 +54,7 @@ def play(shape: Shape, mode: QuorumMode) -> Played:
 
 
 class _Play:
-    """One shape, from the calm lab to the calm lab."""
+    """One run, from a healthy cluster through the partition to recovery."""
 
     def __init__(self, shape: Shape, mode: QuorumMode) -> None:
         self.shape, self.mode = shape, mode
@@ -85,7 +85,9 @@ class _Play:
             cluster.ask(CreateVm(vm, wave_vm(5), NodeName(node), start=True))
         cluster.run(2.0)
         if complaints := cluster.settle(15.0):
-            return Played(name, 0, False, 0.0, 0.0, f"not well before: {complaints}")
+            return Played(
+                name, 0, False, 0.0, 0.0, f"not healthy before the partition: {complaints}"
+            )
         promised = promise(shape, self.mode, cluster.holder(WITNESS_OF[self.mode]))
         before = self._places()
         failed_over_s, trouble = self._break(promised, before)
@@ -95,13 +97,16 @@ class _Play:
         bound_s = heal_max_s(TIMING, self.count, self.mode)
         complaints = cluster.settle(bound_s)
         if complaints and not trouble:
-            trouble = f"not well {bound_s:.0f} s after it healed: {'; '.join(complaints)}"
+            trouble = f"not recovered {bound_s:.0f} s after healing: {'; '.join(complaints)}"
         healed_s = cluster.world.now - began
         is_promised = bool(promised.sides) and shape.is_steady()
         return Played(name, cluster.world.events, is_promised, failed_over_s, healed_s, trouble)
 
     def _break(self, promised: Promise, before: dict[str, list[str]]) -> tuple[float, str]:
-        """Cut, and see what comes of it in time; how long that took, and what is wrong with it."""
+        """Apply the cuts and wait for the expected outcome.
+
+        Return the failover time and a failure message or "".
+        """
         cluster, began = self.cluster, self.cluster.world.now
         self._toggle()
         bound_s = failover_max_s(TIMING, self.count, self.mode, needs_pruning(self.shape))
@@ -113,7 +118,7 @@ class _Play:
             return 0.0, self._strangers(promised)
         while wrong := self._unfulfilled(promised, before):
             if cluster.world.now - began >= bound_s:
-                return bound_s, f"{bound_s:.0f} s after the break: {wrong}"
+                return bound_s, f"{bound_s:.0f} s after the partition began: {wrong}"
             cluster.run(LOOK_S)
         took_s = cluster.world.now - began
         cluster.run(max(0.0, TIMING.witness_hold_s + 2 * TIMING.support_s - took_s))
@@ -131,10 +136,10 @@ class _Play:
             self.cluster.run(self.shape.flaps_s)
             self._toggle()
 
-    # ---- looking
+    # ---- checks
 
     def _places(self) -> dict[str, list[str]]:
-        """On which nodes each VM runs at this moment."""
+        """Return the incarnations on which each VM is running."""
         running = self.cluster.checker.running()
         return {vm: sorted(w.incarnation for w in running.get(vm, ())) for vm in self._vms()}
 
@@ -145,35 +150,35 @@ class _Play:
         return self._misplaced(promised, before) or self._view_is_torn()
 
     def _misplaced(self, promised: Promise, before: dict[str, list[str]]) -> str:
-        """What is not yet as it was promised to whoever is on the right side."""
+        """Return how the placement of the VMs differs from the expectation, or ""."""
         now = self._places()
         for vm, places in now.items():
             if len(places) != 1:
-                return f"{vm} runs {len(places)} times"
+                return f"{vm} has {len(places)} running copies"
         nodes = {vm: places[0].rpartition("-")[0] for vm, places in now.items()}
         side = next((s for s in promised.sides if set(nodes.values()) <= s), None)
         if side is None:
-            return f"not all run on one of {[sorted(s) for s in promised.sides]}: {nodes}"
+            return f"the VMs are not all on one of {[sorted(s) for s in promised.sides]}: {nodes}"
         if len(promised.sides) == 1:
             for node in sorted(side):
                 if now[f"vm-{node}"] != before[f"vm-{node}"]:
-                    return f"vm-{node} has moved, and nothing was wrong with {node}"
+                    return f"vm-{node} moved although {node} is on the surviving side"
         return ""
 
     def _view_is_torn(self) -> str:
         view = self.cluster.checker.view
         if view is None or not view["held"]:
-            return "the newest view does not hold"
+            return "the latest view is not committed"
         members = [member["node"] for member in view["members"]]
         if not is_whole(self.shape, members):
-            return f"not all of the view's members hear each other: {members}"
+            return f"the members of the view are not fully connected: {members}"
         return ""
 
     def _strangers(self, promised: Promise) -> str:
-        """Guests run on nodes whose friends, and the witness, have not the votes together."""
+        """Return a message if a guest runs on a node that cannot reach a quorum, or ""."""
         running = [w for copies in self.cluster.checker.running().values() for w in copies]
         for worker in running:
             node = worker.incarnation.rpartition("-")[0]
             if node not in promised.may_run:
-                return f"{worker.vm} runs on {node}, which nobody can have given a lease"
+                return f"{worker.vm} runs on {node}, which cannot have a lease"
         return ""

@@ -1,8 +1,8 @@
-"""Shapes of broken networks, as data: who does not hear whom, who does not reach the witness, and
-where the coordinator lives.
+"""Network partitions as data, with the expected outcome and time bounds of each.
 
-The shapes of a size are made up to symmetry: nodes are alike but for their names, which break
-ties, so each split comes with the low names and with the high names on the coordinator's side.
+A partition lists the blocked host pairs, the nodes that cannot reach the witness and the
+coordinator's host. They are generated up to symmetry. Nodes differ only in their names, which break
+ties, so each split comes with the low and with the high names on the coordinator's side.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -12,15 +12,15 @@ from itertools import combinations
 from protocol.names import QuorumMode, Timing
 
 OWN_HOST = "c1"
-"""Where the coordinator lives if it is not on a node."""
+"""The coordinator's host if it does not run on a node."""
 
 Pair = tuple[str, str]
-"""A sender and a receiver who does not hear it."""
+"""A blocked direction: (sender, receiver)."""
 
 
 @dataclass(frozen=True, slots=True)
 class Shape:
-    """A pattern of cuts between hosts, and the nodes that do not reach the witness."""
+    """A set of cuts between hosts, and the nodes that cannot reach the witness."""
 
     name: str
     nodes: tuple[str, ...]
@@ -28,13 +28,13 @@ class Shape:
     blind: frozenset[str] = frozenset()
     home: str = OWN_HOST
     one_network_only: bool = False
-    """The cuts are on the first of two networks; on the other all hear each other."""
+    """The cuts apply only to the first of two networks; the second stays fully connected."""
 
     flaps_s: float = 0.0
-    """The cuts come and go: so long each; 0: they stay."""
+    """Interval at which the cuts are toggled; 0 if they are permanent."""
 
     def is_joined(self, one: str, other: str) -> bool:
-        """Both hear each other."""
+        """Return whether the two hosts can communicate in both directions."""
         if one == other or self.one_network_only:
             return True
         return not {(one, other), (other, one)} & self.cuts
@@ -48,7 +48,7 @@ def names(count: int) -> tuple[str, ...]:
 
 
 def apart(*groups: Iterable[str]) -> frozenset[Pair]:
-    """Nobody hears anybody of another group."""
+    """Return the cuts that separate all `groups` from each other."""
     lists = [list(group) for group in groups]
     return frozenset(
         pair
@@ -60,16 +60,16 @@ def apart(*groups: Iterable[str]) -> frozenset[Pair]:
 
 
 def one_way(senders: Iterable[str], receivers: Iterable[str]) -> frozenset[Pair]:
-    """`receivers` do not hear `senders`, who hear them."""
+    """Return the cuts that block traffic from `senders` to `receivers` but not back."""
     to = list(receivers)
     return frozenset((sender, receiver) for sender in senders for receiver in to)
 
 
-# ---- the shapes
+# ---- partitions
 
 
 def splits(nodes: Sequence[str]) -> Iterator[Shape]:
-    """Two sides of every size; the coordinator is on one of them, on a host of its own or not."""
+    """Yield two-way splits of every size, with the coordinator on a dedicated host or on a node."""
     for count in range(len(nodes)):
         for word, ours in (("low", nodes[:count]), ("high", nodes[len(nodes) - count :])):
             if not ours and word == "high":
@@ -92,11 +92,11 @@ def thirds(nodes: Sequence[str]) -> Iterator[Shape]:
 
 
 def bridges(nodes: Sequence[str]) -> Iterator[Shape]:
-    """Two sides that do not hear each other, and one node that hears both."""
+    """Yield two separated sides and one node that is connected to both."""
     half = (len(nodes) - 1) // 2
     left, bridge, right = nodes[:half], nodes[half], nodes[half + 1 :]
     for home, word in (
-        (OWN_HOST, "hears all"),
+        (OWN_HOST, "reaches all nodes"),
         (bridge, "is on the bridge"),
         (left[0], "is on the left"),
         (right[-1], "is on the right"),
@@ -110,7 +110,9 @@ def bridges(nodes: Sequence[str]) -> Iterator[Shape]:
 
 
 def rings(nodes: Sequence[str]) -> Iterator[Shape]:
-    """Each node hears its neighbours on a ring only: a majority, and each another one."""
+    """Yield rings in which each node reaches only its neighbours, so each sees a different
+    majority.
+    """
     count = len(nodes)
     reach = -(-(count // 2) // 2)
     cuts = frozenset(
@@ -120,7 +122,7 @@ def rings(nodes: Sequence[str]) -> Iterator[Shape]:
         if min((i - j) % count, (j - i) % count) > reach
     )
     if cuts:
-        yield Shape("majorities ring, the coordinator hears all", tuple(nodes), cuts)
+        yield Shape("majorities ring, the coordinator reaches all nodes", tuple(nodes), cuts)
         yield Shape("majorities ring, the coordinator on node1", tuple(nodes), cuts, home=nodes[0])
 
 
@@ -128,24 +130,30 @@ def one_ways(nodes: Sequence[str]) -> Iterator[Shape]:
     every = [*nodes, OWN_HOST]
     for node in (nodes[0], nodes[-1]):
         others = [host for host in every if host != node]
-        yield Shape(f"{node} is deaf", tuple(nodes), one_way(others, [node]))
-        yield Shape(f"{node} is mute", tuple(nodes), one_way([node], others))
+        yield Shape(f"inbound traffic of {node} is dropped", tuple(nodes), one_way(others, [node]))
+        yield Shape(f"outbound traffic of {node} is dropped", tuple(nodes), one_way([node], others))
     half = len(nodes) // 2
     low, high = nodes[:half], nodes[half:]
     for word, senders, receivers in (("low", low, high), ("high", high, low)):
         deaf = one_way(senders, [*receivers, OWN_HOST])
-        yield Shape(f"nobody else hears the {word} names", tuple(nodes), deaf)
-    yield Shape("nobody hears the coordinator", tuple(nodes), one_way([OWN_HOST], nodes))
-    yield Shape("the coordinator hears nobody", tuple(nodes), one_way(nodes, [OWN_HOST]))
-    yield Shape("two lose each other", tuple(nodes), apart([nodes[0]], [nodes[-1]]), home=OWN_HOST)
+        yield Shape(f"traffic from the {word} names to all others is dropped", tuple(nodes), deaf)
+    yield Shape(
+        "outbound traffic of the coordinator is dropped", tuple(nodes), one_way([OWN_HOST], nodes)
+    )
+    yield Shape(
+        "inbound traffic of the coordinator is dropped", tuple(nodes), one_way(nodes, [OWN_HOST])
+    )
+    yield Shape(
+        "one pair of nodes is cut", tuple(nodes), apart([nodes[0]], [nodes[-1]]), home=OWN_HOST
+    )
 
 
 def flappings(nodes: Sequence[str], timing: Timing) -> Iterator[Shape]:
-    """Cuts that come and go, a little below and above what makes a route down."""
+    """Yield flapping cuts, with intervals just below and above the route failure timeout."""
     others = [*nodes[:-1], OWN_HOST]
     for share in (0.8, 1.2):
         yield Shape(
-            f"{nodes[-1]} comes and goes every {share:g} leases",
+            f"{nodes[-1]} flaps every {share:g} leases",
             tuple(nodes),
             apart([nodes[-1]], others),
             flaps_s=share * timing.support_s,
@@ -153,7 +161,11 @@ def flappings(nodes: Sequence[str], timing: Timing) -> Iterator[Shape]:
 
 
 def shapes(count: int, mode: QuorumMode, timing: Timing) -> Iterator[Shape]:
-    """Every shape for so many nodes; where there is a witness, seen by all, one side, or none."""
+    """Yield every partition of `count` nodes.
+
+    With a witness, splits, thirds and bridges come in variants where all nodes, one side or none
+    reach it.
+    """
     nodes = names(count)
     for shape in splits(nodes):
         yield from _sights(shape, mode)
@@ -166,7 +178,7 @@ def shapes(count: int, mode: QuorumMode, timing: Timing) -> Iterator[Shape]:
     yield Shape("halves on one network of two", nodes, half, one_network_only=True)
     if mode is not QuorumMode.NODE_MAJORITY:
         whole = Shape("nothing is cut", nodes, frozenset())
-        yield replace(whole, name="nobody reaches the witness", blind=frozenset(nodes))
+        yield replace(whole, name="no node reaches the witness", blind=frozenset(nodes))
         for node in (nodes[0], nodes[-1]):
             only = f"only {node} reaches the witness"
             yield replace(whole, name=only, blind=frozenset(nodes) - {node})
@@ -179,22 +191,23 @@ def _sights(shape: Shape, mode: QuorumMode) -> Iterator[Shape]:
     ours = frozenset(node for node in shape.nodes if shape.is_joined(node, shape.home))
     theirs = frozenset(shape.nodes) - ours
     for word, blind in (
-        ("only the coordinator's side sees the witness", theirs),
-        ("only the other side sees the witness", ours),
-        ("nobody sees the witness", ours | theirs),
+        ("only the coordinator's side reaches the witness", theirs),
+        ("only the other side reaches the witness", ours),
+        ("no node reaches the witness", ours | theirs),
     ):
         if ours and theirs:
             yield replace(shape, name=f"{shape.name}; {word}", blind=blind)
 
 
-# ---- what ought to come of it, the obvious way
+# ---- expected outcome, computed by brute force
 
 
 @dataclass(frozen=True, slots=True)
 class Promise:
-    """`side`: all VMs must come to run on these nodes, exactly once; empty: nobody says where.
+    """The expected outcome of a partition.
 
-    `may_run`: nodes outside of it must not run anything once their leases have ended.
+    Every VM must end up running exactly once, all on one of `sides`; if that is empty, only safety
+    is guaranteed. Nodes outside `may_run` must run nothing once their leases have expired.
     """
 
     sides: tuple[frozenset[str], ...]
@@ -202,7 +215,7 @@ class Promise:
 
 
 def promise(shape: Shape, mode: QuorumMode, holder: str) -> Promise:
-    """Who has the votes, counted by hand from the cuts. `holder` held the witness before them."""
+    """Count the votes from the cuts alone. `holder` held the witness before the partition."""
     nodes = shape.nodes
     has_witness = mode is not QuorumMode.NODE_MAJORITY
     each = 0 if mode is QuorumMode.DISK_ONLY else 1
@@ -215,7 +228,7 @@ def promise(shape: Shape, mode: QuorumMode, holder: str) -> Promise:
         return 2 * (each * len(set(voters)) + with_witness) > total
 
     keeps = has_witness and holder not in shape.blind and enough(friends(holder), True)
-    """The holder's own side can use the witness, so it stays there."""
+    """The holder's side has quorum with the witness, so the witness stays there."""
 
     def may_have(voters: frozenset[str]) -> bool:
         if not has_witness:
@@ -228,7 +241,8 @@ def promise(shape: Shape, mode: QuorumMode, holder: str) -> Promise:
         for side in _cliques(shape)
         if all(shape.is_joined(node, shape.home) for node in side) and enough(side, may_have(side))
     ]
-    # Who needs a witness that nobody keeps may come too late: the first one wins.
+    # If the holder does not keep the witness, the first side to claim it wins, so a side that
+    # depends on it may lose.
     rivals = [
         side
         for side in _cliques(shape)
@@ -240,7 +254,7 @@ def promise(shape: Shape, mode: QuorumMode, holder: str) -> Promise:
 
 
 def _cliques(shape: Shape) -> list[frozenset[str]]:
-    """The largest sets of nodes that all hear each other; the obvious slow way."""
+    """Return the maximal fully connected sets of nodes, by brute force."""
     found: list[frozenset[str]] = []
     for count in range(len(shape.nodes), 0, -1):
         for chosen in combinations(shape.nodes, count):
@@ -253,23 +267,25 @@ def _cliques(shape: Shape) -> list[frozenset[str]]:
 
 
 def is_whole(shape: Shape, side: Iterable[str]) -> bool:
-    """All of `side` hear each other."""
+    """Return whether all nodes of `side` are connected to each other."""
     return all(shape.is_joined(one, other) for one, other in combinations(list(side), 2))
 
 
-# ---- how long it may take
+# ---- time bounds
 
 
 def needs_pruning(shape: Shape) -> bool:
-    """Some hear others who do not hear each other: a regroup has to choose."""
+    """Return whether the cliques overlap, so that a regroup must choose between them."""
     return sum(len(side) for side in _cliques(shape)) > len(shape.nodes)
 
 
 def failover_max_s(
     timing: Timing, nodes: int, mode: QuorumMode, with_pruning: bool = False
 ) -> float:
-    """The sum of the design: detection, a lease without votes, promises that run out, regroup,
-    arbitration where there is a witness, and the start.
+    """Return the upper bound on failover time.
+
+    It is the sum of failure detection, expiry of a lease that lost its votes, expiry of lease
+    grants, regroup, reconnection, witness arbitration if there is a witness, and VM start.
     """
     detection = timing.support_s + timing.delay_s
     helpless = timing.support_s + timing.delay_s
@@ -284,8 +300,10 @@ def failover_max_s(
 
 
 def heal_max_s(timing: Timing, nodes: int, mode: QuorumMode) -> float:
-    """Two detections and a return: a new life waits for the promises of the one before, is taken
-    in, and what is to run starts.
+    """Return the upper bound on recovery time after healing.
+
+    It is the sum of two failure detections, a rejoin, in which the new incarnation waits for the
+    grants of the previous one to expire, and a failover.
     """
     detection = timing.support_s + timing.delay_s
     rejoin = REDIAL_MAX_S + timing.outlast_s + 3 * timing.delay_s
@@ -293,13 +311,13 @@ def heal_max_s(timing: Timing, nodes: int, mode: QuorumMode) -> float:
 
 
 PRUNING_MAX_S = 10.0
-"""The opening and the pruning time of a regroup, as they are by default."""
+"""The default opening and pruning time of a regroup."""
 
 REDIAL_MAX_S = 6.0
-"""An agent tries two coordinators on one network after the other, two seconds each."""
+"""An agent tries two coordinators on each network in turn, with a timeout of 2 s each."""
 
 ANSWER_MAX_S = 4.0
-"""Two requests to a witness that does not answer."""
+"""Two witness requests that time out."""
 
 START_MAX_S = 3.0
-"""Memory is made, a worker starts, and the first tries may meet a node that is on its way out."""
+"""Allocating memory and starting a worker, including first tries on a node that is leaving."""

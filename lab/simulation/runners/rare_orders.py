@@ -1,7 +1,8 @@
-"""Orders of faults that chance hardly ever finds: each ends where one promise rests on one node.
+"""Fault sequences that random injection hardly ever produces. Each leads to a state in which an
+invariant depends on a single node.
 
-Every order is a generator that hurts a calm lab and yields how many seconds pass until it goes on.
-The seed draws who is hurt, for how long, and by what.
+A sequence is a generator that injects faults into a healthy cluster and yields the seconds to run
+before its next step. The seed chooses the victims, durations and variants.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -40,7 +41,7 @@ SHORTEST = SHORT.threshold
 
 @dataclass
 class Scene:
-    """A calm lab. The VM is on `node`; `others` are in an order of chance."""
+    """The cluster that a sequence acts on. The VM is on `node`; `others` are in random order."""
 
     cluster: SimCluster
     random: Random
@@ -69,7 +70,10 @@ class Scene:
             self.cluster.machines[node].start()
 
     def lean(self) -> float:
-        """The node's lease rests on the first of the others alone, and no regroup has ended yet."""
+        """Cut `node` off from the coordinator and from all nodes but `others[0]`.
+
+        Return a wait after which its lease depends on that peer alone and no regroup has finished.
+        """
         away = [*self.others[1:], *self.cluster.unjoined()]
         ways = (cut_between(self.cluster, self.node, other) for other in away)
         self.cut(cut_from_coordinators(self.cluster, self.node), *ways)
@@ -80,8 +84,8 @@ Order = Callable[[Scene], Iterator[float]]
 
 
 def promiser_returns(scene: Scene) -> Iterator[float]:
-    """Who alone supports a node dies and is back at once, perhaps without its state, and does not
-    hear the node any more. What others promised it is older than what it has promised.
+    """The only peer that grants the node's lease restarts at once, possibly without its state, and
+    is cut off from the node. The grants that the peer received are older than those that it gave.
     """
     random, (peer, *others) = scene.random, scene.others
     yield scene.lean()
@@ -97,7 +101,9 @@ def promiser_returns(scene: Scene) -> Iterator[float]:
 
 
 def promiser_dies_as_others_join(scene: Scene) -> Iterator[float]:
-    """The votes change twice, and with them who is a quorum without the one that has promised."""
+    """Two nodes join and the only granting peer dies, so the new votes have a quorum without that
+    peer.
+    """
     cluster, peer = scene.cluster, scene.others[0]
     yield scene.lean()
 
@@ -115,8 +121,9 @@ def promiser_dies_as_others_join(scene: Scene) -> Iterator[float]:
 
 
 def promises_become_shorter(scene: Scene) -> Iterator[float]:
-    """An operator turns the clocks down while a node leans on promises of before; then all who have
-    promised begin anew.
+    """An operator shortens leases while the node depends on a longer grant.
+
+    Then all other nodes and the coordinator restart.
     """
     cluster, others = scene.cluster, scene.others
     yield scene.lean()
@@ -135,7 +142,9 @@ def promises_become_shorter(scene: Scene) -> Iterator[float]:
 
 
 def answers_come_late(scene: Scene) -> Iterator[float]:
-    """What a node hears is nearly as old as a lease; then nobody hears the node any more."""
+    """The node's inbound traffic is delayed by up to almost a lease; then its outbound traffic is
+    dropped.
+    """
     cluster, support_s = scene.cluster, scene.cluster.setting.timing.support_s
     ways = ways_of(cluster, scene.others, [scene.node])
     late_s = scene.random.uniform(0.5, 0.95) * support_s
@@ -148,8 +157,9 @@ def answers_come_late(scene: Scene) -> Iterator[float]:
 
 
 def minority_takes_over(scene: Scene) -> Iterator[float]:
-    """A node is away until its VM runs elsewhere. Then all others die, and it finds the witness
-    first, and the others' world later.
+    """The node is isolated until its VM has failed over.
+
+    Then all other nodes die, and it reaches the witness before it learns of their view.
     """
     cluster = scene.cluster
     away, blind = cut_off(cluster, scene.node), Cut(cluster, (way_to(scene.node),))
@@ -163,8 +173,10 @@ def minority_takes_over(scene: Scene) -> Iterator[float]:
 
 
 def target_leaves_during_the_consent(scene: Scene) -> Iterator[float]:
-    """The target dies at the switch. The source's consent is heard just when nobody knows whether
-    the view without the target holds.
+    """The target dies during switchover.
+
+    The source's commit request arrives while the outcome of the write that commits the view without
+    the target is unknown.
     """
     cluster, target = scene.cluster, scene.others[0]
     apart = cut_from_coordinators(cluster, scene.node)
@@ -194,7 +206,9 @@ def target_leaves_during_the_consent(scene: Scene) -> Iterator[float]:
 
 
 def nobody_has_patience(scene: Scene) -> Iterator[float]:
-    """A guest dies, and somebody stops and starts its VM before all of it is buried."""
+    """A worker crashes, and an operator stops and starts its VM before the clean-up has
+    finished.
+    """
     cluster = scene.cluster
     for _ in range(15):
         owner = cluster.machines[NodeName(cluster.checker.vms[VM]["owner"])].agent
@@ -207,13 +221,25 @@ def nobody_has_patience(scene: Scene) -> Iterator[float]:
 
 THREE, FIVE = (tuple(f"node{number}" for number in range(1, count + 1)) for count in (3, 5))
 
-ORDERS: dict[Order, Setting] = {
-    promiser_returns: Setting(nodes=THREE, timing=SHORT),
-    promiser_dies_as_others_join: Setting(nodes=THREE, spares=FIVE[3:], timing=SHORT),
-    promises_become_shorter: Setting(nodes=THREE, timing=LONG),
-    answers_come_late: Setting(nodes=THREE, timing=SHORT),
-    minority_takes_over: Setting(nodes=THREE[:2], mode=QuorumMode.NODE_AND_SHARE, timing=SHORT),
-    target_leaves_during_the_consent: Setting(nodes=FIVE, timing=SHORT),
-    nobody_has_patience: Setting(nodes=THREE, timing=SHORT),
+ORDERS: dict[Order, tuple[str, Setting]] = {
+    promiser_returns: ("promiser_returns", Setting(nodes=THREE, timing=SHORT)),
+    promiser_dies_as_others_join: (
+        "promiser_dies_as_others_join",
+        Setting(nodes=THREE, spares=FIVE[3:], timing=SHORT),
+    ),
+    promises_become_shorter: ("promises_become_shorter", Setting(nodes=THREE, timing=LONG)),
+    answers_come_late: ("answers_come_late", Setting(nodes=THREE, timing=SHORT)),
+    minority_takes_over: (
+        "minority_takes_over",
+        Setting(nodes=THREE[:2], mode=QuorumMode.NODE_AND_SHARE, timing=SHORT),
+    ),
+    target_leaves_during_the_consent: (
+        "target_leaves_during_the_consent",
+        Setting(nodes=FIVE, timing=SHORT),
+    ),
+    nobody_has_patience: ("nobody_has_patience", Setting(nodes=THREE, timing=SHORT)),
 }
-"""Each with the lab that it is for."""
+"""Each sequence with its name in logs and reports, and the cluster that it needs.
+
+Seeds pick by position, so the order must not change.
+"""

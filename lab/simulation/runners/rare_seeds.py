@@ -1,4 +1,4 @@
-"""Seeds of rare orders of faults, each a short life of a calm lab."""
+"""`hvlab sim --rare`: each seed runs one rare fault sequence on an otherwise healthy cluster."""
 
 import hashlib
 import time
@@ -15,6 +15,7 @@ from lab.simulation.operators import wave_vm
 from lab.simulation.runners.display import is_well, played, replayed, shown, verdict
 from lab.simulation.runners.rare_orders import ORDERS, VM, Scene
 from protocol.names import NodeName
+from protocol.units import plural
 
 WELL_WITHIN_S = 90.0
 COMMAND = "hvlab sim --rare"
@@ -23,7 +24,7 @@ RATE_OFF_MAX = 0.004
 
 @dataclass(frozen=True, slots=True)
 class RareReport:
-    """What came of one seed. Without `trouble` all promises were kept."""
+    """The result of one seed. `failure` is empty if all invariants held."""
 
     seed: int
     order: str
@@ -37,12 +38,12 @@ class RareReport:
 
 
 class RarePlayer:
-    """One seed, which takes the orders in turn."""
+    """Runs one seed. Consecutive seeds cycle through the sequences."""
 
     def __init__(self, seed: int, is_verbose: bool = False) -> None:
         self.seed, random = seed, Random(f"{seed}/rare")
         self.order = list(ORDERS)[seed % len(ORDERS)]
-        setting = ORDERS[self.order]
+        self.name, setting = ORDERS[self.order]
         hosts = len(setting.nodes) + len(setting.spares) + len(setting.homes)
         rates = tuple(1.0 + random.uniform(-RATE_OFF_MAX, RATE_OFF_MAX) for _ in range(hosts))
         self.cluster = SimCluster(seed, replace(setting, rates=rates))
@@ -56,20 +57,23 @@ class RarePlayer:
             cluster.start()
             cluster.ask(CreateVm(VM, wave_vm(10), scene.node, start=True))
             cluster.run(10.0)
-            cluster.tell(f"# {self.order.__name__}")
+            cluster.tell(f"# {self.name}")
             for wait_s in self.order(scene):
                 cluster.run(wait_s)
             scene.heal()
             cluster.checker.expected = {*cluster.machines} - {*cluster.unjoined()}
             healed_s = cluster.world.now
             if complaints := cluster.settle(WELL_WITHIN_S):
-                trouble = f"not well {WELL_WITHIN_S:.0f} s after it: {'; '.join(complaints)}"
+                trouble = (
+                    f"not recovered {WELL_WITHIN_S:.0f} s after the last fault: "
+                    f"{'; '.join(complaints)}"
+                )
         except Exception as broken:
             trouble = "".join(traceback.format_exception(broken)[-8:])
         world = cluster.world
         return RareReport(
             seed=self.seed,
-            order=self.order.__name__,
+            order=self.name,
             events=world.events,
             settled_s=max(0.0, world.now - healed_s) if healed_s else 0.0,
             fingerprint=hashlib.sha256("\n".join(world.log).encode()).hexdigest(),
@@ -87,18 +91,21 @@ def play_all(seeds: Iterable[int], processes: int = 2) -> Iterator[RareReport]:
 
 
 def simulate(seeds: Iterable[int], processes: int = 2, console: Console | None = None) -> bool:
-    """Play `seeds` and show what came of them; True if every promise was kept in every one."""
+    """Run `seeds` and print a summary. Return True if all passed."""
     console = console or Console()
     wanted, began = list(seeds), time.monotonic()
     reports = shown(play_all(wanted, processes), len(wanted), COMMAND, console)
     events, took_s = sum(report.events for report in reports), time.monotonic() - began
-    console.print(f"{len(reports)} seeds, {events} events, in {took_s:.0f} s", highlight=False)
+    console.print(
+        f"{plural(len(reports), 'seed')}, {plural(events, 'event')}, in {took_s:.0f} s",
+        highlight=False,
+    )
     console.print("\n".join(verdict(reports)), highlight=False)
     return all(map(is_well, reports))
 
 
 def replay(seed: int, console: Console | None = None, watched: Watched = unwatched) -> bool:
-    """Play one seed with all that can be told of it; `watched` is given its cluster before."""
+    """Run one seed and print its verbose log. `hook` receives the cluster before it starts."""
     player = RarePlayer(seed, is_verbose=True)
     watched(player.cluster)
     report = player.play()

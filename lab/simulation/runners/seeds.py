@@ -1,5 +1,6 @@
-"""Play seeds: each a lab, its operators and its faults, checked after every event and once more
-when all has healed.
+"""`hvlab sim`: each seed runs a random cluster with random operator requests and faults.
+
+Safety is checked after every event, and liveness after all faults have healed.
 """
 
 import collections
@@ -18,24 +19,25 @@ from lab.simulation.operators import POST_COPY, Operators
 from lab.simulation.runners.chaos import CELLS, NO_STEP, Cell, Chaos, setting_of
 from lab.simulation.runners.display import is_well, played, replayed, shown, verdict
 from protocol.names import Step
+from protocol.units import plural
 
 FAULTY_MAX_S = 1500.0
 TAIL_S = 150.0
 COMMAND = "hvlab sim"
 LONG_LIVES = 400
-"""Seeds below this live long lives; there are many more short ones above."""
+"""Seeds below this use the long profile; all others use the short one."""
 
 
 @dataclass(frozen=True, slots=True)
 class Life:
-    """How long a seed is hurt, and what must have come of it before all heals."""
+    """How long a seed runs, and the minimum activity that makes it conclusive."""
 
     faulty_s: float
     played_s: float
     faults_min: int
     past_pause_min: int
     rest_s: tuple[float, float]
-    """Least and most between two faults."""
+    """Range of the time between two faults."""
 
 
 LONG = Life(480.0, 600.0, 5, 3, (2.0, 20.0))
@@ -47,13 +49,16 @@ def life_of(seed: int) -> Life:
 
 
 def aim_of(seed: int) -> Cell | None:
-    """Short lives take the cells of the table in turn, so that none stays empty."""
+    """Return the coverage cell that a seed aims at.
+
+    Short runs cycle through all cells, long runs have none.
+    """
     return None if seed < LONG_LIVES else CELLS[(seed - LONG_LIVES) % len(CELLS)]
 
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """What came of one seed. Without `trouble` all promises were kept."""
+    """The result of one seed. `failure` is empty if all invariants held."""
 
     seed: int
     played_s: float = 0.0
@@ -61,10 +66,10 @@ class Report:
     faults: int = 0
     past_pause: int = 0
     settled_s: float = 0.0
-    """How long it took until all was well after the last fault."""
+    """Time to recover after the last fault."""
 
     fingerprint: str = ""
-    """Of the whole log: the same seed has the same."""
+    """Hash of the whole log; the same seed always gives the same hash."""
 
     coverage: dict[tuple[str, str], int] = field(default_factory=dict)
     trouble: str = ""
@@ -73,8 +78,9 @@ class Report:
     @property
     def vague(self) -> str:
         return (
-            f"{self.faults} faults took effect, {self.past_pause} migrations came past S8,"
-            f" {self.played_s:.0f} s were played"
+            f"{plural(self.faults, 'fault')} took effect and "
+            f"{plural(self.past_pause, 'migration')} reached switchover in {self.played_s:.0f} "
+            "simulated seconds"
         )
 
     @property
@@ -88,7 +94,7 @@ class Report:
 
 
 class Player:
-    """One seed, from the first event to the verdict."""
+    """Runs one seed."""
 
     def __init__(self, seed: int, is_verbose: bool = False) -> None:
         self.seed = seed
@@ -103,7 +109,7 @@ class Player:
             self.operators.policies = (POST_COPY,)
 
     def play(self) -> Report:
-        """Safety while faults last, liveness after the last one."""
+        """Inject faults while checking safety, then heal them and check liveness."""
         settled_s, trouble = 0.0, ""
         try:
             self.cluster.start()
@@ -117,12 +123,12 @@ class Player:
             settled_s = self.cluster.world.now - healed_at
             if complaints:
                 waited = f"{TAIL_S:.0f} s after the last fault"
-                trouble = f"not well {waited}: " + "; ".join(complaints)
+                trouble = f"not recovered {waited}: " + "; ".join(complaints)
             elif self.cluster.world.now < self.life.played_s:
                 self.cluster.run(self.life.played_s - self.cluster.world.now)
-            # What was asked for in the last moment may still have come to pass: an eviction, say.
+            # A last-moment request, such as an eviction, may have taken effect since.
             if not trouble and (complaints := self.cluster.settle(TAIL_S)):
-                trouble = "not well at the end: " + "; ".join(complaints)
+                trouble = "not healthy at the end: " + "; ".join(complaints)
         except Exception as broken:
             trouble = "".join(traceback.format_exception(broken)[-8:])
         return self._report(settled_s, trouble)
@@ -160,12 +166,12 @@ def play(seed: int) -> Report:
 
 
 def play_all(seeds: Iterable[int], processes: int = 2) -> Iterator[Report]:
-    """Reports as they come; with one process in this very one."""
+    """Yield the reports in seed order. With one process, run in this one."""
     return played(play, seeds, processes)
 
 
 def simulate(seeds: Iterable[int], processes: int = 2, console: Console | None = None) -> bool:
-    """Play `seeds` and show what came of them; True if every promise was kept in every one."""
+    """Run `seeds` and print a summary. Return True if all passed."""
     console = console or Console()
     wanted, began = list(seeds), time.monotonic()
     reports = shown(play_all(wanted, processes), len(wanted), COMMAND, console)
@@ -175,7 +181,7 @@ def simulate(seeds: Iterable[int], processes: int = 2, console: Console | None =
 
 
 def replay(seed: int, console: Console | None = None, watched: Watched = unwatched) -> bool:
-    """Play one seed with all that can be told of it; `watched` is given its cluster before."""
+    """Run one seed and print its verbose log. `hook` receives the cluster before it starts."""
     player = Player(seed, is_verbose=True)
     watched(player.cluster)
     report = player.play()
@@ -185,23 +191,23 @@ def replay(seed: int, console: Console | None = None, watched: Watched = unwatch
 def summary(reports: list[Report], took_s: float) -> str:
     played_h = sum(report.played_s for report in reports) / 3600
     lines = [
-        f"{len(reports)} seeds, {played_h:.1f} simulated hours,"
-        f" {sum(r.events for r in reports)} events,"
-        f" {sum(r.faults for r in reports)} faults that took effect,"
-        f" {sum(r.past_pause for r in reports)} migrations past S8, in {took_s:.0f} s",
+        f"{plural(len(reports), 'seed')}, {played_h:.1f} simulated hours, "
+        f"{plural(sum(r.events for r in reports), 'event')}, "
+        f"{plural(sum(r.faults for r in reports), 'fault')} that took effect, "
+        f"{plural(sum(r.past_pause for r in reports), 'switchover')}, in {took_s:.0f} s",
         *verdict(reports),
     ]
     return "\n".join(lines)
 
 
 def coverage_table(reports: Iterable[Report]) -> Table:
-    """How often each fault took effect at each step of a migration."""
+    """Return a table of how often each fault took effect at each migration step."""
     total: collections.Counter[tuple[str, str]] = collections.Counter()
     for report in reports:
         total.update(report.coverage)
     steps = [step.value for step in list(Step)[1:]] + [NO_STEP]
     table = Table(
-        title="faults that took effect, by step of a migration",
+        title="faults that took effect, by migration step",
         title_justify="left",
         caption=_steps_named(),
         caption_justify="left",
@@ -218,13 +224,13 @@ def coverage_table(reports: Iterable[Report]) -> Table:
 
 
 def _in_three(count: int) -> str:
-    """Short enough for a column of three."""
+    """Format a count for a column that is three characters wide."""
     if count >= 1000:
         return f"{count // 1000}k"
     return str(count or "")
 
 
 def _steps_named() -> str:
-    """What the steps' numbers stand for, four in a line."""
-    words = [f"{step.value} {step.name.lower().replace('_', ' ')}" for step in list(Step)[1:]]
-    return "\n".join(", ".join(words[at : at + 4]) for at in range(0, len(words), 4))
+    """Return the legend of the step numbers, two to a line."""
+    words = [f"{step.value} {step.description}" for step in list(Step)[1:]]
+    return "\n".join(", ".join(words[at : at + 2]) for at in range(0, len(words), 2))

@@ -1,6 +1,7 @@
-"""Seeds of a lab with shared disks: volumes, ledgers on them, people who move things, and faults.
+"""`hvlab sim --storage`: each seed runs ledger VMs on shared volumes, with operator requests and
+faults.
 
-A life of its own beside `seeds.py`, whose seeds stay what they were.
+This is separate from `seeds.py`, so that storage does not change the runs of those seeds.
 """
 
 import collections
@@ -51,6 +52,7 @@ from protocol.names import (
     VolumeName,
     Workload,
 )
+from protocol.units import plural
 
 FAULTY_S = 60.0
 TAIL_S = 150.0
@@ -63,7 +65,7 @@ VM_PAGES = 8
 
 
 def ledger_vm(name: str, volume: VolumeName, seed: int) -> VmSpec:
-    """A VM on shared storage whose RAM and disk prove themselves."""
+    """Return a VM on shared storage whose memory and disk can both be checked."""
     work = Workload("wave", 5 * PAGE_BYTES)
     disk = VmDisk(volume, f"{name}/{name}.vhd", FILE_BLOCKS * BLOCK_BYTES)
     return VmSpec(VM_PAGES * PAGE_BYTES, work, Fill.ZERO, seed, (disk,), volume)
@@ -87,7 +89,7 @@ def setting_of(seed: int) -> Setting:
 
 @dataclass(frozen=True, slots=True)
 class StorageReport:
-    """What came of one seed. Without `trouble` all promises were kept."""
+    """The result of one seed. `failure` is empty if all invariants held."""
 
     seed: int
     played_s: float = 0.0
@@ -104,7 +106,10 @@ class StorageReport:
 
     @property
     def vague(self) -> str:
-        return f"{self.effective} faults took effect, {self.acks} entries were acknowledged"
+        return (
+            f"{plural(self.effective, 'fault')} took effect, "
+            f"{plural(self.acks, 'ledger entry', 'ledger entries')} acknowledged"
+        )
 
     @property
     def is_conclusive(self) -> bool:
@@ -112,7 +117,7 @@ class StorageReport:
 
 
 class StoragePlayer:
-    """One seed, from the first event to the verdict."""
+    """Runs one seed."""
 
     def __init__(self, seed: int, is_verbose: bool = False) -> None:
         self.seed = seed
@@ -138,7 +143,9 @@ class StoragePlayer:
             complaints = self._settle()
             settled_s = cluster.world.now - healed_at
             if complaints:
-                trouble = f"not well {TAIL_S:.0f} s after the last fault: {'; '.join(complaints)}"
+                trouble = (
+                    f"not recovered {TAIL_S:.0f} s after the last fault: {'; '.join(complaints)}"
+                )
             else:
                 cluster.run(5.0)
             cluster.storage_checks.all_there()
@@ -230,7 +237,7 @@ class StoragePlayer:
         put_right(self.cluster)
         self.cluster.world.after(5.0, self._tidy)
 
-    # ---- the end
+    # ---- recovery and report
 
     def _settle(self) -> list[str]:
         until_s = self.cluster.world.now + TAIL_S
@@ -269,7 +276,7 @@ def play_all(seeds: Iterable[int], processes: int = 2) -> Iterator[StorageReport
 
 
 def simulate(seeds: Iterable[int], processes: int = 2, console: Console | None = None) -> bool:
-    """Play `seeds` and show what came of them; True if every promise was kept in every one."""
+    """Run `seeds` and print a summary. Return True if all passed."""
     console = console or Console()
     wanted, began = list(seeds), time.monotonic()
     reports = shown(play_all(wanted, processes), len(wanted), COMMAND, console)
@@ -279,7 +286,7 @@ def simulate(seeds: Iterable[int], processes: int = 2, console: Console | None =
 
 
 def replay(seed: int, console: Console | None = None, watched: Watched = unwatched) -> bool:
-    """Play one seed with all that can be told of it; `watched` is given its cluster before."""
+    """Run one seed and print its verbose log. `hook` receives the cluster before it starts."""
     player = StoragePlayer(seed, is_verbose=True)
     watched(player.cluster)
     report = player.play()
@@ -290,7 +297,7 @@ def fault_table(reports: Iterable[StorageReport]) -> Table:
     total: collections.Counter[str] = collections.Counter()
     for report in reports:
         total.update(report.faults)
-    table = Table(title="faults of storage that took effect", box=None, title_justify="left")
+    table = Table(title="storage faults that took effect", box=None, title_justify="left")
     table.add_column("fault", no_wrap=True)
     table.add_column("times", justify="right")
     for name in STORAGE_FAULTS:
@@ -301,10 +308,12 @@ def fault_table(reports: Iterable[StorageReport]) -> Table:
 def summary(reports: list[StorageReport], took_s: float) -> str:
     return "\n".join(
         [
-            f"{len(reports)} seeds, {sum(r.events for r in reports)} events,"
-            f" {sum(r.effective for r in reports)} faults that took effect,"
-            f" {sum(r.accepted for r in reports)} writes, {sum(r.acks for r in reports)} entries,"
-            f" {sum(r.moves for r in reports)} owners of volumes, in {took_s:.0f} s",
+            f"{plural(len(reports), 'seed')}, "
+            f"{plural(sum(r.events for r in reports), 'event')}, "
+            f"{plural(sum(r.effective for r in reports), 'fault')} that took effect, "
+            f"{plural(sum(r.accepted for r in reports), 'write')}, "
+            f"{plural(sum(r.acks for r in reports), 'ledger entry', 'ledger entries')}, "
+            f"{plural(sum(r.moves for r in reports), 'ownership change')}, in {took_s:.0f} s",
             *verdict(reports),
         ]
     )

@@ -1,4 +1,4 @@
-"""Plays every shape of a broken network under every way to count votes."""
+"""The partition sweep of `hvlab sim --tables`: every network partition in every quorum mode."""
 
 import time
 from typing import Any
@@ -12,7 +12,7 @@ from protocol.names import QuorumMode
 
 
 def play_shapes(processes: int, console: Console) -> bool:
-    """True if every story ended as it was promised."""
+    """Run all partitions and print a summary. Return True if all ended as expected."""
     began = time.monotonic()
     stories = list(partition_play.all_shapes())
     played = all_played("shapes", _shape, stories, processes, console)
@@ -22,19 +22,19 @@ def play_shapes(processes: int, console: Console) -> bool:
     most = max(partition_play.SIZES)
     sizes, promised = partition_play.SIZES, sum(one.is_promised for one in played)
     console.print(
-        f"{len(played)} broken networks of {', '.join(map(str, sizes))} nodes in"
-        f" {len(QuorumMode)} quorum modes, {promised} with a side that must run everything,"
-        f" in {time.monotonic() - began:.0f} s; broken: {len(wrong) or 'none'}",
+        f"{len(played)} partitions of {', '.join(map(str, sizes))} nodes in {len(QuorumMode)} "
+        f"quorum modes, {promised} with a side that must run all VMs, in "
+        f"{time.monotonic() - began:.0f} s; failed: {len(wrong) or 'none'}",
         highlight=False,
     )
     timing = partition_play.TIMING
     for mode in QuorumMode:
         of_mode = [one for one in played if f" {mode.value}:" in one.name]
         console.print(
-            f"  {mode.value}: slowest failover {max(one.failed_over_s for one in of_mode):.1f} s"
-            f" (at most {failover_max_s(timing, most, mode):.1f}), slowest to be well again"
-            f" {max(one.healed_s for one in of_mode):.1f} s"
-            f" (at most {heal_max_s(timing, most, mode):.1f})",
+            f"  {mode.value}: slowest failover {max(one.failed_over_s for one in of_mode):.1f} "
+            f"s (limit {failover_max_s(timing, most, mode):.1f} s), slowest recovery "
+            f"{max(one.healed_s for one in of_mode):.1f} s (limit "
+            f"{heal_max_s(timing, most, mode):.1f} s)",
             highlight=False,
         )
     return not wrong

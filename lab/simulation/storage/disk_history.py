@@ -1,5 +1,6 @@
-"""What guests asked of their disks, and what they were told. The checker of records judges it, and
-nobody who was hurt is asked.
+"""The history of all guest disk operations.
+
+The record checker evaluates it, independently of the components under test.
 """
 
 import contextlib
@@ -18,8 +19,9 @@ from protocol.names import VmName
 
 @dataclass(eq=False, slots=True)
 class Asked:
-    """A read or a write of some blocks. Without `data` nobody was told what was read; without
-    `ended_s` the guest never heard of an answer.
+    """A read or write of some blocks.
+
+    A read has no `data`, and an operation no `ended_s`, until the guest gets the response.
     """
 
     vm: VmName
@@ -32,23 +34,24 @@ class Asked:
 
 
 class DiskHistory:
-    """Of all guests of a lab, in the order in which they asked."""
+    """The disk operations of all guests, in the order in which they were issued."""
 
     def __init__(self, world: World) -> None:
         self._world = world
         self._asked: list[Asked] = []
         self._open: dict[tuple[int, int], Asked] = {}
-        """By copy and block: the newest write."""
+        """The latest write, by copy and block."""
 
         self._copies = itertools.count(1)
 
     def new_copy(self) -> int:
-        """A name for one copy of a VM, which no other has."""
+        """Return a unique id for a copy of a VM."""
         return next(self._copies)
 
     def asks(self, vm: VmName, copy: int, block: int, data: bytes | None) -> Asked:
-        """`data` is what is written; None is read. Who writes the same again because nobody
-        answered is still at the same write.
+        """Record the start of a write of `data`, or of a read if it is None.
+
+        A retry of an unanswered write counts as the same operation.
         """
         before = self._open.get((copy, block))
         if data is not None and before and before.ended_s is None and before.data == data:
@@ -60,13 +63,13 @@ class DiskHistory:
         return asked
 
     def hears(self, asked: Asked, answer: bytes) -> None:
-        """The guest was answered, and if it has read, with this."""
+        """Record that the guest got the response, and for a read its data."""
         asked.ended_s = self._world.now
         if not asked.is_write:
             asked.data = answer
 
     def lines(self) -> Iterator[Access]:
-        """A line for each block."""
+        """Yield one record line per block accessed."""
         for one in self._asked:
             for at in range(0, len(one.data), BLOCK_BYTES):
                 yield Access(
@@ -81,7 +84,9 @@ class DiskHistory:
                 )
 
     def check(self) -> None:
-        """Violation if a read found what no order of all writes explains (I4)."""
-        with contextlib.suppress(Unjudged):  # as where no guest has a disk
+        """Raise Violation if a read returned a value that no ordering of the writes explains
+        (I4).
+        """
+        with contextlib.suppress(Unjudged):  # for example if no guest has a disk
             for wrong in reads_find_the_last_write(Record(self.lines())):
                 raise Violation("I4", wrong.text)

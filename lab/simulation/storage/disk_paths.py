@@ -1,4 +1,4 @@
-"""One simulated life's way to one disk: its sessions, its key, its commands, and fences by it."""
+"""One agent incarnation's path to one disk: session, key registration, commands and fencing."""
 
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any
@@ -38,14 +38,16 @@ Done = Callable[[Answer | None], None]
 
 
 def is_conflict(answer: Answer) -> bool:
-    """The target says that this nexus has no right to what it asked for any more."""
+    """Return whether the answer is a reservation conflict or reports that this nexus was
+    preempted.
+    """
     if answer.status is Status.RESERVATION_CONFLICT:
         return True
     return answer.sense is not None and answer.sense.code in PREEMPTED
 
 
 class DiskPath:
-    """One life's way to one disk. Each key has a session, and so a nexus, of its own."""
+    """One incarnation's path to one disk. Each key gets a new session, and so a new nexus."""
 
     def __init__(self, disks: "SimDisks", disk: DiskId) -> None:
         self.disks, self.disk = disks, disk
@@ -63,7 +65,7 @@ class DiskPath:
         return self.is_up and self.is_registered and self.registrations <= self.admitted
 
     def _open_session(self) -> None:
-        """What the old one still waited for it will never hear of."""
+        """Log in with a new nexus. Pending commands of the old session complete with None."""
         self._session += 1
         self.is_registered = False
         lives = self.agent.machine.lives
@@ -74,7 +76,7 @@ class DiskPath:
         for done in pending.values():
             self.agent.later(0.0, done, None)
 
-    # ---- what the core wants
+    # ---- actions of the core
 
     def use(self, key: RegistrationKey) -> None:
         self.key = key
@@ -113,7 +115,7 @@ class DiskPath:
 
         self.reserve(OutAction.REGISTER_AND_IGNORE, 0, key, answered)
 
-    # ---- the path
+    # ---- path state
 
     def path_is(self, up: bool) -> None:
         if up and not self.is_up:
@@ -124,7 +126,7 @@ class DiskPath:
         self.disks.changed(self)
 
     def lost(self) -> None:
-        """No answer came: the connection is made anew."""
+        """Mark the path as down after a command got no answer, and schedule a reconnect."""
         if self.is_up:
             self.path_is(False)
             self.agent.later(REDIAL_S, self._redial)
@@ -144,7 +146,7 @@ class DiskPath:
     # ---- commands
 
     def command(self, command: Command, data: bytes, done: Done, stamp: Any = None) -> None:
-        """`done` gets the answer, or None if nobody knows what became of it."""
+        """Send a SCSI command. `done` gets the answer, or None if the outcome is unknown."""
         nexus = self.nexus
         self._number += 1
         number = self._number
@@ -168,7 +170,7 @@ class DiskPath:
             if number in self._pending:
                 self.san.send(self.agent.node, nexus, self.disk, command, data, later, stamp)
 
-        # Between the decision and the socket a process may be stopped for any time.
+        # The process can be frozen for any time between issuing a command and sending it.
         self.agent.cluster.world.after(QUEUE_S, self.disks.put_out, send)
         if isinstance(command, Write):
             self.disks.on_write()
@@ -186,7 +188,7 @@ class DiskPath:
 
         self.command(PersistentReserveIn(InAction.READ_KEYS), b"", answered)
 
-    # ---- fences
+    # ---- fencing
 
     def remove(
         self,
@@ -195,28 +197,31 @@ class DiskPath:
         done: Callable[[str], None],
         rounds: int = FENCE_ROUNDS_MAX,
     ) -> None:
-        """PREEMPT AND ABORT every key of these lives, until none is seen; `done` with why not."""
+        """PREEMPT AND ABORT the keys of these incarnations until none is left.
+
+        `done` gets an error message, or "" on success.
+        """
         wanted = {key_of_life(cluster, life.incarnation): life.generation for life in lives}
         own = int.from_bytes(self.key, "big")
 
         def seen(keys: tuple[int, ...] | None) -> None:
             if keys is None:
                 self.lost()
-                return done("The disk did not answer.")
+                return done("The disk did not respond.")
             if own not in keys:
-                self.conflict("Its key is not there any more.")
-                return done("This node is not registered any more.")
+                self.conflict("This node's key was removed.")
+                return done("This node is no longer registered with the disk.")
             found = [key for key in keys if _is_of(key, wanted)]
             if not found:
                 return done("")
             if rounds == 0:
-                return done("Keys came back again and again.")
+                return done("The keys kept being registered again.")
             self.reserve(OutAction.PREEMPT_AND_ABORT, own, found[0], preempted)
 
         def preempted(answer: Answer | None) -> None:
             if answer is None:
                 self.lost()
-                return done("The disk did not answer.")
+                return done("The disk did not respond.")
             self.remove(cluster, lives, done, rounds - 1)
 
         if not self.is_registered:

@@ -1,7 +1,5 @@
-"""The disks of one simulated life of a node: sessions, keys, fences, and who owns what here.
-
-It carries out what `agent.storage.events` asks for, against the simulated SAN, as the agent's edge
-does against a real one.
+"""A simulated agent's I/O layer for shared disks: executes the actions of `agent.storage.events`
+against the simulated SAN.
 """
 
 from collections.abc import Callable
@@ -30,13 +28,13 @@ if TYPE_CHECKING:
 
 
 class SimDisks:
-    """All disks of one life."""
+    """The disk paths, volume owners and volume clients of one agent incarnation."""
 
     def __init__(self, agent: "SimAgent", san: SimSan) -> None:
         self.agent, self.san = agent, san
         self.members: frozenset[Incarnation] = frozenset()
         self.on_write: Callable[[], None] = _nothing
-        """Called when a write was decided, before it is sent: the moment for a fault."""
+        """Fault hook, called after a write is issued and before it is sent."""
 
         self._outbox: list[Callable[[], None]] = []
         self.paths = {disk: DiskPath(self, disk) for disk in san.lun_of}
@@ -63,13 +61,16 @@ class SimDisks:
         }
 
     def say(self, event: events.DiskEvent) -> None:
-        """A word to the agent's loop: always a moment later."""
+        """Post an event to the agent. It is never delivered synchronously."""
         self.agent.later(0.0002, self.agent.feed, event)
 
     def knocked(
         self, disk: DiskId, epoch: Epoch, client: "SimAgent", served: list[End]
     ) -> Callable[[Any], None]:
-        """Somebody connects, to whoever owns the disk here when the first word is heard."""
+        """Return the message handler for a client's new connection.
+
+        The owner is looked up as each message arrives.
+        """
 
         def send(message: Any) -> None:
             if self.agent.alive and served[0].is_open:
@@ -82,7 +83,7 @@ class SimDisks:
                     owner.heard(client.incarnation, send, message)
                 return
             if owner is None or owner.epoch != epoch:
-                why = "It does not own the disk."
+                why = "That node does not own the disk."
             else:
                 why = owner.comes_in(client.incarnation, served[0], send)
             if why:
@@ -102,12 +103,12 @@ class SimDisks:
             send()
 
     def wake(self) -> None:
-        """What lay in the sockets of a stopped process goes out before it looks at a clock."""
+        """Send what a frozen process had buffered. This happens before it next reads its clock."""
         outbox, self._outbox = self._outbox, []
         for send in outbox:
             send()
 
-    # ---- what is seen
+    # ---- status reports
 
     def _paths(self, up: bool) -> None:
         for path in self.paths.values():
@@ -139,10 +140,13 @@ class SimDisks:
             path.registrations,
         )
 
-    # ---- what the core wants
+    # ---- actions of the core
 
     def _remove_lives(self, action: events.RemoveLives) -> None:
-        """An owner first ends what it serves for them: it would write for them under its key."""
+        """Fence incarnations.
+
+        An owner first drains their redirected I/O, which it writes under its own key.
+        """
         path, owner = self.paths[action.disk], self.owners.get(action.disk)
 
         def removed(reason: str) -> None:
@@ -179,7 +183,7 @@ class SimDisks:
 
         def answered(answer: Answer | None) -> None:
             good = answer is not None and answer.status is Status.GOOD
-            reason = "" if good else "The disk did not take it."
+            reason = "" if good else "The disk did not accept the write."
             self.say(events.VolumeMade(action.disk, action.epoch, action.label, reason))
             self._report()
 

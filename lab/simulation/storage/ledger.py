@@ -1,8 +1,9 @@
-"""The guest that writes a ledger, in small: entries in RAM and on its disk in lockstep.
+"""A small model of the ledger workload, which keeps its entry count in memory and on disk in
+lockstep.
 
-Each entry is two writes, one after the other: the entry behind the last one, then the head with the
-number of entries. Both are on stable storage before the guest counts it. Now and then it reads the
-head again. After a start from nothing its RAM is what the disk says.
+An entry takes two sequential writes: the entry itself, then the header with the new count. Both are
+on stable storage before the guest counts the entry. The guest periodically reads the header back,
+and after a cold boot takes its count from the disk.
 """
 
 from collections.abc import Callable
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
 CHUNK_BLOCKS = 32
 HEAD_BLOCK, FIRST_BLOCK = 0, 1
 LOOKS_EVERY = 5
-"""After so many entries it looks whether the disk has their number."""
+"""The header is read back after this many entries."""
 
 
 def entry_block(vm: str, number: int) -> bytes:
@@ -37,7 +38,7 @@ def head_entries(block: bytes) -> int:
 
 
 class Ledger:
-    """The disk half of one copy of a VM."""
+    """The disk workload of one copy of a VM."""
 
     def __init__(self, agent: "SimAgent", worker: SimWorker, spec: VmSpec) -> None:
         self.agent, self.worker = agent, worker
@@ -55,14 +56,14 @@ class Ledger:
         self._io: Io | None = None
         self._client: SimClient | None = None
 
-    # ---- opened, booted, taken over
+    # ---- open, boot and handover
 
     def open(self, epoch: Epoch) -> str:
-        """Why it cannot be; empty if it is on its way."""
+        """Start opening the disk file at `epoch`. Return an error message, or ""."""
         disks = self.agent.disks
         client = None if disks is None else disks.client_of(self.disk.volume)
         if client is None:
-            return f"There is no volume {self.disk.volume} on this node."
+            return f"Volume {self.disk.volume} is not available on this node."
         if self._client is not None:
             self._client.close(self._handle)
         self._client, self.epoch = client, epoch
@@ -70,16 +71,16 @@ class Ledger:
         return ""
 
     def boot(self, epoch: Epoch, done: Callable[[str], None]) -> None:
-        """RAM becomes what the disk says."""
+        """Recover the entry count from the disk. `done` gets an error message, or ""."""
         if why := self.open(epoch):
             return done(why)
         found: list[bytes] = []
 
         def read(data: bytes | None) -> None:
             if data is None:
-                return done("Its disk cannot be read under this epoch.")
+                return done("Its disk cannot be read at this epoch.")
             if self._client is None:
-                return done("It was stopped while it looked.")
+                return done("It was stopped while reading its disk.")
             blocks = [data[at : at + BLOCK_BYTES] for at in range(0, len(data), BLOCK_BYTES)]
             found.extend(blocks)
             if ZEROS in blocks:
@@ -92,15 +93,15 @@ class Ledger:
     def _booted(self, found: list[bytes]) -> None:
         self.entries = found.index(ZEROS)
         self.checks.booted(str(self.vm), found[: self.entries], self.epoch)
-        # A crash between an entry and the head leaves the head behind.
+        # A crash between the two writes of an entry leaves the header out of date.
         self._ask(HEAD_BLOCK, head_block(self.entries), self._begin)
 
     def take_over(self, source: "Ledger", epoch: Epoch, done: Callable[[str], None]) -> None:
-        """S10: the RAM has come; the disk is opened here, and holds what the RAM says."""
+        """Take over the disk from `source` in a storage handover (S10)."""
         came = source.entries
 
         def still() -> str:
-            gone = "The attempt was aborted while this node slept: the source goes on."
+            gone = "The attempt was aborted while this node was paused, and the source has resumed."
             return "" if source.entries == came else gone
 
         self.go_on(came, epoch, done, still)
@@ -112,13 +113,16 @@ class Ledger:
         done: Callable[[str], None],
         why_not: Callable[[], str] = lambda: "",
     ) -> None:
-        """With the RAM that came; `why_not` is asked once the disk is open."""
+        """Open the disk and continue from the entry count that arrived with the memory.
+
+        `check` runs once the disk is open, and returns an error message to fail with, or "".
+        """
         if why := self.open(epoch):
             return done(why)
 
         def read(data: bytes | None) -> None:
             if data is None:
-                return done("Its disk cannot be opened under this epoch.")
+                return done("Its disk cannot be opened at this epoch.")
             if why := why_not():
                 return done(why)
             self.entries = came
@@ -133,11 +137,11 @@ class Ledger:
         self.agent.cluster.world.after(self.every_s, self._tick)
 
     def obey(self, epoch: Epoch) -> None:
-        """The VM goes on here under another epoch, and so does its file."""
+        """Reopen the file if the VM continues on this node at a new epoch."""
         if self.is_ready and epoch != self.epoch and self._io is None:
             self.open(epoch)
 
-    # ---- at work
+    # ---- workload
 
     @property
     def unanswered(self) -> int:
@@ -169,14 +173,14 @@ class Ledger:
         self._ask(HEAD_BLOCK, head_block(entries), lambda: self._count(entries))
 
     def _count(self, entries: int) -> None:
-        """The guest sees the answer; one that has died sees nothing."""
+        """Count an acknowledged entry, unless the worker has died."""
         if not self.worker.alive:
             return
         self.entries = entries
         self.checks.acknowledged(str(self.vm), entries, self.epoch)
 
     def _ask(self, block: int, data: bytes | None, then: Callable[[], None]) -> None:
-        """Write a block, or read it if there is no data, and go on."""
+        """Write a block, or read it if `data` is None, and call `then` on success."""
         stamp = ("file", self.vm, self.epoch, self.agent.incarnation)
         asked = self.history.asks(self.vm, self.copy, block, data)
         io = Io(self._handle, block * BLOCK_BYTES, BLOCK_BYTES, data, stamp, lambda _: None)
@@ -187,11 +191,11 @@ class Ledger:
                 self._hear(asked, answer)
                 then()
             elif not self.is_over and self.worker.alive:
-                reason = f"The disk of {self.vm} takes nothing from this node any more."
+                reason = f"The disk of {self.vm} no longer accepts I/O from this node."
                 if self.worker.epoch == self.epoch:
                     self.agent.feed(events.DiskGone(self.vm, reason))
                 else:
-                    self.obey(self.worker.epoch)  # opened anew; the entry is written again
+                    self.obey(self.worker.epoch)  # reopen; the entry is written again
             if self._io is None:
                 self._settled()
 
@@ -218,14 +222,14 @@ class Ledger:
         self._client.do(io)
 
     def _hear(self, asked: Asked, answer: bytes) -> None:
-        """One that has died hears nothing."""
+        """Record the response in the history, unless the worker has died."""
         if self.worker.alive:
             self.history.hears(asked, answer)
 
-    # ---- the end
+    # ---- shutdown
 
     def stop(self) -> bool:
-        """Begin nothing more; whether nothing of it can be under way."""
+        """Stop issuing I/O. Return True once none is in flight and the file is closed."""
         if not self.is_over:
             self.is_over = True
             if self._io is not None and self._client is not None:
@@ -239,7 +243,10 @@ class Ledger:
 
 
 def take_over(agent: "SimAgent", ledger: Ledger, action: actions.OpenStorage) -> None:
-    """S10 of a VM with a disk. Ends in StorageDone or StorageFailed, while the attempt lasts."""
+    """Hand over the storage (S10) of a VM with a disk.
+
+    Results in StorageDone or StorageFailed unless the attempt is closed first.
+    """
     attempt, cluster = action.attempt, agent.cluster
     source = cluster.checker.source_of(attempt)
 

@@ -1,9 +1,8 @@
-"""The SAN of a simulated lab: the shipped logical units and reservations on media that forget.
+"""The simulated SAN: the real logical units and reservations, on media with a volatile cache.
 
-A command travels, is decided by the unit, does its deeds one after the other, and is answered. Each
-takes its time, so many are under way at once. A path can be cut, the target can sleep, and it can
-crash: then what was not on stable storage is lost or not, block by block, and a write that was
-under way is torn.
+A command is delivered, evaluated by its unit, executed as a sequence of medium operations, and
+answered. Each stage takes time, so commands overlap. Paths can be cut and the target can freeze or
+crash. In a crash each cached block may or may not survive, and writes in progress are torn.
 """
 
 from collections import Counter
@@ -27,18 +26,18 @@ TRAVEL_S = (0.0001, 0.001)
 SERVICE_S = (0.0002, 0.004)
 SLOW_SERVICE_S = (0.05, 0.6)
 RESET_S = 0.02
-"""After which an initiator knows that its connection was reset, or that nobody answers."""
+"""Time until an initiator notices a reset connection or an unreachable target."""
 
 PATIENCE_S = 15.0
-"""After which an initiator takes a command without an answer for lost."""
+"""Time after which an initiator gives up on an unanswered command."""
 
 Answered = Callable[[Answer | None], None]
-"""None: nobody knows what became of the command."""
+"""Receives the answer, or None if the outcome is unknown."""
 
 
 @dataclass(frozen=True, slots=True)
 class Accepted:
-    """A write that the disk took: what the san's own log says of it, and whose it was."""
+    """A write that the disk accepted: the fields of the SAN's write log, and the writer's stamp."""
 
     disk: DiskId
     nexus: Nexus
@@ -60,12 +59,12 @@ class Task:
     stamp: Any = None
     is_aborted: bool = False
     write: medium.WriteMedium | None = None
-    """What is being written at this moment."""
+    """The write in progress, if any."""
 
 
 @dataclass(slots=True)
 class Medium:
-    """One LUN's blocks: what is safe, and what is only in a cache."""
+    """The blocks of one LUN, on stable storage and in the volatile cache."""
 
     disk: DiskId
     stable: dict[int, bytes] = field(default_factory=dict)
@@ -90,7 +89,7 @@ class Medium:
 
 
 class SimSan:
-    """The target, its LUNs, and the ways to it from each node."""
+    """The target, its LUNs, and each node's path to it."""
 
     def __init__(self, world: World, disks: tuple[DiskId, ...], blocks: int) -> None:
         self.world = world
@@ -100,22 +99,25 @@ class SimSan:
         self.blocks = blocks
         self.is_running, self.is_frozen, self.is_slow = True, False, False
         self.lost = 0
-        """How many commands or answers went nowhere: the proof that a fault took effect."""
+        """Commands and answers that were lost or held up.
+
+        Faults use it to confirm that they took effect.
+        """
 
         self.slowed = 0
         self.noticed: Counter[str] = Counter()
-        """How often a node has found that its paths were gone."""
+        """How often each node has noticed that its paths are down."""
 
         self.on_accepted: Callable[[Accepted], None] = _ignore
         self.on_paths: dict[str, Callable[[bool], None]] = {}
-        """By node: told when its paths go, and when they are back."""
+        """By node: called with False when its paths go down, and with True when they return."""
 
         self._cuts: set[str] = set()
         self._nexuses: dict[Nexus, str] = {}
         self._waiting: list[Callable[[], None]] = []
         self._tasks: list[Task] = []
         self._under_way: dict[Task, str] = {}
-        """Commands whose initiators wait for an answer, and on which nodes."""
+        """The commands that await an answer, each with its initiator's node."""
 
         self.units = self._units()
 
@@ -131,7 +133,7 @@ class SimSan:
 
     @property
     def is_well(self) -> bool:
-        """It runs, at its usual pace, and every node reaches it."""
+        """Whether it is running at normal speed and reachable from every node."""
         return self.is_running and not (self.is_frozen or self.is_slow or self._cuts)
 
     def reaches(self, node: str) -> bool:
@@ -154,7 +156,7 @@ class SimSan:
             self._tell([node], True)
 
     def _break(self, nodes: Iterable[str]) -> None:
-        """Connections are reset: whoever waits for an answer never gets it."""
+        """Reset the connections of `nodes`. Their outstanding commands are never answered."""
         hit = set(nodes)
         for task, node in list(self._under_way.items()):
             if node in hit:
@@ -177,7 +179,7 @@ class SimSan:
             self.lost += 1
             self.world.after(RESET_S, task.answered, None)
 
-    # ---- the program
+    # ---- process lifecycle
 
     def freeze(self) -> None:
         self.is_frozen = True
@@ -189,7 +191,7 @@ class SimSan:
             self._soon(call)
 
     def crash(self) -> None:
-        """SIGKILL, or the power goes: caches are lost, each block or not."""
+        """Simulate SIGKILL or power loss. Each cached block survives with probability 0.5."""
         self.is_running = self.is_frozen = False
         self._waiting.clear()
         for task in self._tasks:
@@ -206,7 +208,7 @@ class SimSan:
         self._break(nodes)
 
     def restart(self) -> None:
-        """The same LUNs, and the reservations that were kept."""
+        """Restart with the same LUNs and the persisted reservations."""
         if not self.is_running:
             self.is_running = True
             self.units = self._units()
@@ -232,7 +234,10 @@ class SimSan:
         answered: Answered,
         stamp: Any = None,
     ) -> None:
-        """From `node`. `stamp` is for whoever checks: on whose behalf, under which epoch."""
+        """Send a command from `node`.
+
+        `stamp` tells the checker for whom and at which epoch it writes.
+        """
         task = Task(nexus, self.lun_of[disk], command, data, answered, stamp)
         self._under_way[task] = node
         if not self.reaches(node) or self._nexuses.get(nexus) != node:
@@ -250,7 +255,7 @@ class SimSan:
 
     def _arrive(self, task: Task) -> None:
         if task not in self._under_way:
-            return  # its connection was reset before it came
+            return  # its connection was reset before it arrived
         if is_ordered(task.command) and any(
             other.nexus == task.nexus and other.lun == task.lun for other in self._tasks
         ):
@@ -281,7 +286,7 @@ class SimSan:
 
     def _do(self, task: Task, work: Work, number: int) -> None:
         if task not in self._tasks:
-            return  # it was under way when the target crashed
+            return  # the target crashed meanwhile
         kept, deed = self.media[task.lun], work.deeds[number]
         match deed:
             case medium.ReadMedium(lba, blocks):

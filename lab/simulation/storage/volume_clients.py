@@ -1,4 +1,4 @@
-"""A simulated node that uses a volume: the shipped machine, and an edge that carries its I/O."""
+"""A simulated CSV client: the real `VolumeClient` state machine with a simulated I/O layer."""
 
 import collections
 import itertools
@@ -28,7 +28,10 @@ ATTACH_S = 3.0
 
 @dataclass(eq=False, slots=True)
 class Io:
-    """One read or write of a guest, for as long as it takes. `done` with None: never."""
+    """One guest read or write, across all retries.
+
+    `done` gets None if it fails for good or is cancelled.
+    """
 
     handle: int
     offset: int
@@ -42,7 +45,7 @@ class Io:
 
 @dataclass(frozen=True, slots=True)
 class Wanted:
-    """A file that is being opened, or is open."""
+    """A file that is open or being opened."""
 
     path: str
     vm: VmName
@@ -50,7 +53,7 @@ class Wanted:
 
 
 class SimClient:
-    """One shared volume."""
+    """One node's access to one shared volume."""
 
     def __init__(self, disks: "SimDisks", path: "DiskPath") -> None:
         self.disks, self.path, self.agent = disks, path, disks.agent
@@ -69,7 +72,7 @@ class SimClient:
         self._busy: collections.Counter[int] = collections.Counter()
         self._draining: int | None = None
 
-    # ---- where it is
+    # ---- state machine
 
     def place(self, order: events.ReachVolume) -> None:
         self.volume, self._owner = order.volume, order.owner
@@ -86,7 +89,9 @@ class SimClient:
     def disk_seen(self) -> None:
         path = self.path
         generation = path.key[-1] if path.key else self.machine.disk.generation
-        seen = client_events.DiskSeen(generation, path.is_usable, path.is_lost, "The path is lost.")
+        seen = client_events.DiskSeen(
+            generation, path.is_usable, path.is_lost, "The path to the disk is lost."
+        )
         self._feed(seen)
 
     def _feed(self, event: client_events.ClientEvent) -> None:
@@ -122,24 +127,24 @@ class SimClient:
             case client_events.Show(access, reason):
                 self._show(access, reason)
             case client_events.ReturnGrant():
-                pass  # files of this lab have no grants
+                pass  # simulated files have no grants
 
     def _show(self, access: VolumeAccess, reason: str) -> None:
         status = VolumeStatus(self.path.disk, self.volume, self.machine.epoch, access, reason)
         self.disks.turned(status)
 
-    # ---- the way to the owner
+    # ---- connection to the owner
 
     def _hang_up(self) -> None:
         self._dial += 1
         self._is_attached = False
         if self._end is not None:
             end, self._end = self._end, None
-            end.holder[0].close(end, "the client hangs up")
+            end.holder[0].close(end, "the client disconnected")
         lost, self._at_owner = self._at_owner, {}
         for turn, io in lost.values():
             self._ended(turn)
-            self._waiting.append(io)  # the machine may not know yet that this way is gone
+            self._waiting.append(io)  # the state machine may not yet know that the link is gone
         if lost:
             self.agent.later(0.0, self._wake)
 
@@ -159,11 +164,11 @@ class SimClient:
         here, there = self.agent.node, self._owner.node
         cluster = self.agent.cluster
         if any([cluster.net.blocks(w) for w in ((network, here, there), (network, there, here))]):
-            self.agent.later(DIAL_S, self._missed, dial, nth, "It is not reached.")
+            self.agent.later(DIAL_S, self._missed, dial, nth, "The owner is unreachable.")
             return
         owner = cluster.machines[there].agent
         if owner is None or owner.incarnation != self._owner.incarnation or owner.disks is None:
-            self.agent.later(DIAL_S, self._missed, dial, nth, "It is not there.")
+            self.agent.later(DIAL_S, self._missed, dial, nth, "The owner is not running.")
             return
         mine = End(here, self._later(self._heard, dial), self._later(self._closed, dial))
         served: list[End] = []
@@ -182,7 +187,7 @@ class SimClient:
 
     def _not_attached(self, dial: int, nth: int) -> None:
         if dial == self._dial and not self._is_attached and self._end is not None:
-            self._missed(dial, nth, "It did not answer.")
+            self._missed(dial, nth, "The owner did not respond.")
 
     def _missed(self, dial: int, nth: int, reason: str) -> None:
         if dial != self._dial:
@@ -237,8 +242,10 @@ class SimClient:
             self._feed(client_events.FileLeft(handle))
 
     def do(self, io: Io) -> None:
-        """By the way of this moment. What is not wanted any more ends here if none of it can be
-        under way: when the way is open again, the owner has ended what was.
+        """Submit an I/O by the current route: direct, redirected or queued.
+
+        A cancelled I/O ends here unless part of it may be in flight. In that case it waits until a
+        route is open again, by which time the owner has finished it.
         """
         way = self.machine.way(io.handle, io.offset, io.length, io.data is not None)
         if io.is_unwanted and not (io.was_sent and isinstance(way, client_events.Wait)):
@@ -259,7 +266,7 @@ class SimClient:
             case client_events.Ended():
                 io.done(None)
             case client_events.ConvertFirst():
-                raise AssertionError("every block of a file of this lab was written")
+                raise AssertionError("simulated files have no unwritten blocks")
 
     def _straight(self, io: Io, turn: int, lba: int) -> None:
         io.was_sent = True
@@ -267,7 +274,7 @@ class SimClient:
 
         def answered(answer: Answer | None) -> None:
             if answer is None:
-                self._feed(client_events.IoFailed(turn, "The disk did not answer."))
+                self._feed(client_events.IoFailed(turn, "The disk did not respond."))
                 self.path.lost()
             self._ended(turn)
             if answer is None:
@@ -275,7 +282,7 @@ class SimClient:
             elif answer.status is Status.GOOD:
                 io.done(bytes(answer.data))
             elif is_conflict(answer):
-                self.path.conflict("A write was refused.")
+                self.path.conflict("The disk rejected a write.")
                 self.do(io)
             else:
                 self.agent.later(0.1, self.do, io)
@@ -285,7 +292,7 @@ class SimClient:
         self.path.command(command, io.data or b"", answered, io.stamp)
 
     def forget(self, io: Io) -> None:
-        """Nobody wants it any more; it ends as soon as none of it can be under way."""
+        """Cancel an I/O. It ends as soon as no part of it can be in flight."""
         io.is_unwanted = True
         if io in self._waiting and not io.was_sent:
             self._waiting.remove(io)

@@ -1,7 +1,7 @@
-"""What lies on a simulated volume: who owns it under which epoch, and where each file is.
+"""The metadata of a simulated volume: its label, its owner's epoch and each file's location.
 
-It stands for the file system of the product, whose own tests cut it at every byte. One block holds
-everything that its owner has to know, so a change is one write and is there or not.
+It stands in for the real file system, which has its own crash tests at every byte. All metadata
+fits in one block, so each change is one atomic write.
 """
 
 import json
@@ -19,7 +19,7 @@ FIRST_FILE_LBA = 64
 
 @dataclass(slots=True)
 class File:
-    """`epochs`: the highest under which each VM has opened it."""
+    """A file of one fixed extent. `epochs` has the highest epoch at which each VM has opened it."""
 
     number: int
     epochs: dict[str, int] = field(default_factory=dict)
@@ -31,7 +31,7 @@ class File:
 
 @dataclass(slots=True)
 class VolumeFiles:
-    """The head of a volume in the memory of its owner."""
+    """The volume header, as cached by its owner."""
 
     label: str
     epoch: int
@@ -47,7 +47,7 @@ class VolumeFiles:
 
     @classmethod
     def read(cls, block: bytes) -> "VolumeFiles | None":
-        """None for a disk that has no volume yet."""
+        """Decode a header block. Return None if the disk is unformatted."""
         text = block.rstrip(b"\0")
         if not text:
             return None
@@ -59,7 +59,7 @@ class VolumeFiles:
         one = self.files.get(path)
         newest = 0 if one is None else one.epochs.get(vm, 0)
         if vm_epoch < newest:
-            return f"{path} was opened for {vm} under epoch {newest}, and {vm_epoch} is older."
+            return f"Stale epoch {vm_epoch}: {vm} has already opened {path} at epoch {newest}."
         return ""
 
     def opened(self, path: str, vm: str, vm_epoch: int) -> File:

@@ -1,5 +1,5 @@
-"""What operators of a simulated lab do about its shared volumes: they make them, look whether all
-is well with them, and put right what no program may.
+"""Operator tasks for simulated shared volumes: create them, check them, and repair what needs
+manual intervention.
 """
 
 from collections.abc import Callable
@@ -22,7 +22,7 @@ FORMED_WITHIN_S = 60.0
 
 
 def make_volumes(cluster: SimCluster) -> list[VolumeName]:
-    """One on each disk of the lab, used by every node."""
+    """Create a shared volume on each disk, and run until every node has direct access to it."""
     assert cluster.san is not None
     disks, volumes = cluster.storage_checks.disks, list[VolumeName]()
     enable = SetProperties((("EnableSharedVolumes", 1),))
@@ -39,18 +39,22 @@ def _is_volume(cluster: SimCluster, disk: DiskId) -> bool:
 
 
 def until(cluster: SimCluster, is_done: Callable[[], bool], *requests: Request) -> None:
-    """Ask for all of it every second until it is done: any answer may be that nobody leads now."""
+    """Submit `requests` every simulated second until `is_done`; any of them can fail for lack of a
+    leader. Raises AssertionError on timeout.
+    """
     give_up_at = cluster.world.now + FORMED_WITHIN_S
     while not is_done():
         if cluster.world.now > give_up_at:
-            raise AssertionError(f"not done in a calm lab: {requests}")
+            raise AssertionError(f"timed out in a lab without faults: {requests}")
         for request in requests:
             cluster.ask(request)
         cluster.run(1.0)
 
 
 def volume_complaints(cluster: SimCluster) -> list[str]:
-    """What is not yet as it should be: every volume online, and straight in reach of every node."""
+    """Return a message for each volume that is not online, and for each node that lacks its current
+    owner or the expected direct access.
+    """
     found = []
     for disk, row in cluster.storage_checks.disks.items():
         if row["state"] != "Online":
@@ -60,14 +64,18 @@ def volume_complaints(cluster: SimCluster) -> list[str]:
             client = None if agent is None or agent.disks is None else agent.disks.clients
             one = None if client is None else client.get(disk)  # type: ignore[call-overload]
             if one is None or one.machine.epoch != row["epoch"]:
-                found.append(f"{node} does not know where {row['volume']} is")
+                found.append(f"{node} does not know the current owner of {row['volume']}")
             elif one.machine.access is not VolumeAccess.DIRECT and not row["redirected"]:
-                found.append(f"{node} uses {row['volume']} {one.machine.access.value}")
+                found.append(
+                    f"{node} has no direct access to {row['volume']}: {one.machine.access.value}"
+                )
     return found
 
 
 def begin_anew(cluster: SimCluster) -> None:
-    """Lives that lost a disk end, as an operator would have it: they never reach it again."""
+    """Restart the agents that have lost a disk, as an operator would: their incarnation never
+    regains it.
+    """
     for machine in cluster.machines.values():
         agent = machine.agent
         if agent is None or agent.frozen or agent.disks is None:
@@ -78,7 +86,9 @@ def begin_anew(cluster: SimCluster) -> None:
 
 
 def put_right(cluster: SimCluster) -> None:
-    """No life has lost a disk, nothing is redirected, and every VM is wished on."""
+    """Restart agents that lost a disk, end redirection, start stopped and failed VMs, and resume
+    paused nodes.
+    """
     begin_anew(cluster)
     for row in cluster.storage_checks.disks.values():
         if row["redirected"]:

@@ -1,4 +1,4 @@
-"""A simulated node that owns a disk: the shipped machine, and an edge that serves other nodes."""
+"""A simulated CSV owner: the real `VolumeOwner` state machine with a simulated I/O layer."""
 
 import collections
 from collections.abc import Callable, Iterable
@@ -28,7 +28,7 @@ Reply = Callable[..., None]
 
 
 class SimOwner:
-    """One disk under one epoch."""
+    """One node's ownership of one disk at one epoch."""
 
     def __init__(
         self, disks: "SimDisks", path: "DiskPath", cluster: ClusterId, epoch: Epoch
@@ -38,7 +38,7 @@ class SimOwner:
         self.machine = VolumeOwner(cluster, self.agent.incarnation, path.key, epoch, disks.members)
         self.files: VolumeFiles | None = None
         self.served: collections.Counter[Incarnation] = collections.Counter()
-        """Writes of each client that are under way to the disk."""
+        """Redirected I/Os in flight to the disk, by client."""
 
         self._links: dict[Incarnation, Callable[[Any], None]] = {}
         self._closers: dict[Incarnation, Callable[[str], None]] = {}
@@ -55,7 +55,7 @@ class SimOwner:
     def _stamp(self) -> tuple[Any, ...]:
         return ("head", self.path.disk, self.epoch, self.agent.incarnation)
 
-    # ---- the machine
+    # ---- state machine
 
     def begin(self, volume: VolumeName) -> None:
         for action in self.machine.begin(volume):
@@ -75,7 +75,7 @@ class SimOwner:
         self._feed(owner_events.MembersChanged(members))
 
     def fence(self, lives: Iterable[FencedLife], done: Callable[[], None]) -> None:
-        """`done` once nothing is written for them any more."""
+        """Fence these incarnations, and call `done` once none of their I/O is in flight."""
         lives = tuple(lives)
         self._feed(owner_events.LivesFenced(lives))
         out = {life.incarnation for life in lives}
@@ -120,7 +120,7 @@ class SimOwner:
             case owner_events.SayGiven(is_clean, reason):
                 self._said_given(is_clean, reason)
             case owner_events.ForgetHolder():
-                pass  # files of this lab have no grants: each is one extent for ever
+                pass  # simulated files have no grants: each is one fixed extent
 
     def _said_taken(self, reason: str) -> None:
         if not reason and self.machine.is_mounted:
@@ -166,14 +166,17 @@ class SimOwner:
         assert answer is not None
         files = VolumeFiles.read(bytes(answer.data))
         if files is None or files.epoch > self.epoch:
-            why = "The volume is not there, or a newer owner's."
+            why = "The volume is missing or belongs to a newer owner."
             return self._feed(owner_events.Faulted(why, is_refusal=True))
         files.epoch = self.epoch
         self.files = files
         self.save(lambda: self._feed(owner_events.Mounted(())))
 
     def save(self, done: Callable[[], None]) -> None:
-        """The head goes to the disk, one write at a time; several changes may share one."""
+        """Write the header, then call `done`.
+
+        One write is in flight at a time and can batch several changes.
+        """
         self._unsaved.append(done)
         if not self._saving:
             self._save()
@@ -199,12 +202,12 @@ class SimOwner:
 
     def _faulted(self, answer: Answer | None) -> None:
         if answer is None:
-            self._feed(owner_events.Faulted("The disk did not answer."))
+            self._feed(owner_events.Faulted("The disk did not respond."))
             self.path.lost()
             return
-        self._feed(owner_events.Faulted("The disk refused it."))
+        self._feed(owner_events.Faulted("The disk rejected the command."))
         if is_conflict(answer) and self.path.key == self.machine.key != NO_KEY:
-            self.path.conflict("Its key is not good any more.")
+            self.path.conflict("This node's key is no longer valid.")
 
     def _quiesce(self) -> None:
         if self._saving or self.served.total():
@@ -236,7 +239,7 @@ class SimOwner:
     # ---- clients
 
     def comes_in(self, incarnation: Incarnation, end: End, send: Callable[[Any], None]) -> str:
-        """Why not; empty if the client is let in."""
+        """Admit a client. Return the reason for rejecting it, or ""."""
         denied = self.machine.comes_in(incarnation)
         if denied is not None:
             return denied.reason

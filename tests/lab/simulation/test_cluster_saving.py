@@ -36,7 +36,7 @@ class Savers:
         self.cluster.checker.on_move = self._moved
 
     def _moved(self, words: str) -> None:
-        self.went_on += words.endswith("where it stopped")
+        self.went_on += " resumes on " in words
 
     def prepare(self) -> None:
         cluster = self.cluster

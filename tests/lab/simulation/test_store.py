@@ -219,7 +219,7 @@ def test_a_seed_tells_the_same_story_and_every_trouble_comes() -> None:
     [
         ({"answer_lost": 0.6, "request_lost": 0.6}, "between 0 and 1"),
         ({"request_late": -0.1}, "between 0 and 1"),
-        ({"timeout_s": 0.1, "delay_s": (0.0, 0.2)}, "longest way"),
+        ({"timeout_s": 0.1, "delay_s": (0.0, 0.2)}, "timeout_s"),
     ],
 )
 def test_trouble_that_cannot_be_is_refused(wrong: dict[str, Any], words: str) -> None:

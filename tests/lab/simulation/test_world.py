@@ -105,10 +105,10 @@ def test_a_cut_that_lasts_breaks_the_senders_end_first() -> None:
     pair.say("lost")
 
     pair.world.run(7.0)
-    assert pair.heard == {"a": ["nothing was acknowledged for too long"], "b": []}
+    assert pair.heard == {"a": ["timed out waiting for an acknowledgement"], "b": []}
 
     pair.world.run(12.0)
-    assert pair.heard["b"] == ["nothing was heard for too long"]
+    assert pair.heard["b"] == ["timed out waiting for data"]
 
 
 def test_a_link_that_is_held_up_both_ways_is_looked_at_once_for_each_heal() -> None:

@@ -121,7 +121,7 @@ def test_a_second_copy_is_seen_when_it_begins() -> None:
     ground.worker("a-1", 1).look()
     second = ground.worker("a-1", 1)
 
-    with pytest.raises(Violation, match=r"vm1 begins on a-1.* \(I1\)$"):
+    with pytest.raises(Violation, match=r"vm1 starts on a-1.* \(I1\)$"):
         second.look()
 
 
@@ -143,7 +143,7 @@ def test_a_copy_whose_lease_has_ended_does_not_count_as_running() -> None:
 
 
 def test_a_guest_of_nobody_may_not_run() -> None:
-    with pytest.raises(Violation, match="there is no such VM"):
+    with pytest.raises(Violation, match="does not exist"):
         Ground().worker("a-1", 1).look()
 
 
@@ -153,7 +153,7 @@ def test_a_view_that_holds_while_the_one_left_out_runs_is_seen() -> None:
     ground.owner("a-1", 1)
     ground.worker("a-1", 1).look()
 
-    with pytest.raises(Violation, match=r"view 2 holds without a-1.* \(I19\)$"):
+    with pytest.raises(Violation, match=r"view 2 .* without a-1.* \(I19\)$"):
         ground.view(2, "b-1")
 
 
@@ -161,7 +161,7 @@ def test_an_epoch_has_one_owner_and_never_goes_back() -> None:
     ground = Ground()
     ground.view(1, "a-1", "b-1")
     ground.owner("a-1", 3)
-    with pytest.raises(Violation, match="epoch 3 of vm1 was a-1's"):
+    with pytest.raises(Violation, match="epoch 3 of vm1 has two owners: a-1"):
         ground.owner("b-1", 3)
 
     ground = Ground()
@@ -175,7 +175,7 @@ def test_a_vm_is_given_to_members_of_a_view_that_holds_only() -> None:
     ground.view(1, "a-1")
     ground.owner("a-1", 1, live=False)
 
-    with pytest.raises(Violation, match="b-1, which is in no view that holds"):
+    with pytest.raises(Violation, match="b-1, which is not in the committed view"):
         ground.owner("b-1", 2)
 
 
@@ -183,14 +183,14 @@ def test_an_attempt_is_decided_once() -> None:
     ground = Ground()
     ground.write(attempt_1=attempt("aborted"))
 
-    with pytest.raises(Violation, match=r"was aborted and is committed \(I9\)$"):
+    with pytest.raises(Violation, match=r"from aborted to committed \(I9\)$"):
         ground.write(attempt_1=attempt("committed"))
 
 
 def test_a_node_takes_part_in_one_attempt_at_a_time() -> None:
     ground = Ground()
     ground.write(attempt_1=attempt("open"))
-    with pytest.raises(Violation, match=r"attempts 1 and 2 \(I12\)$"):
+    with pytest.raises(Violation, match=r"attempts 1 and 2 .*\(I12\)$"):
         ground.write(attempt_2=attempt("open"))
 
     ground = Ground()
@@ -204,7 +204,7 @@ def test_two_views_of_one_number_are_seen() -> None:
     ground = Ground()
     ground.view(1, "a-1", held=False)
 
-    with pytest.raises(Violation, match="two views 1"):
+    with pytest.raises(Violation, match=r"two different views .* 1 \(I18\)$"):
         ground.view(1, "b-1", held=False)
 
 
@@ -212,7 +212,7 @@ def test_a_node_that_forgets_a_term_is_seen() -> None:
     ground = Ground()
     old, new = NodeRecord(HOME, highest_term=Term(3)), NodeRecord(HOME, highest_term=Term(2))
 
-    with pytest.raises(Violation, match=r"go back.* \(I8\)$"):
+    with pytest.raises(Violation, match=r"went back.* \(I8\)$"):
         ground.checker.persisted(NodeName("a"), old, new)
 
 

@@ -105,14 +105,14 @@ def test_changed_votes_need_the_old_ones_too() -> None:
     count = Count()
     count.ack("node1", "node2", index=2)
 
-    with pytest.raises(Violation, match="2 of 4 votes of configuration 1"):
+    with pytest.raises(Violation, match="2 of 4 votes in configuration 1"):
         count.holds(view("node1", "node2", voters=3, index=2), view("node1", "node2"))
 
 
 def test_an_acknowledgement_that_is_not_on_disk_is_seen() -> None:
     said = ViewAcked(HOME, Term(1), Incarnation("node1-1"), ViewNumber(2))
 
-    with pytest.raises(Violation, match="its disk knows 1"):
+    with pytest.raises(Violation, match="only view 1 on disk"):
         Ballots().acknowledged(said, NodeRecord(HOME, Term(1), ViewNumber(1)))
 
 
@@ -120,7 +120,7 @@ def test_an_acknowledgement_without_the_votes_on_disk_is_seen() -> None:
     count = Count()
     count.ack("node1", "node2", "node3", index=1)
 
-    with pytest.raises(Violation, match="without keeping its votes"):
+    with pytest.raises(Violation, match="without persisting its vote"):
         count.holds(view("node1", "node2", "node3", index=2))
 
 
@@ -130,11 +130,11 @@ def test_a_forced_view_is_exempt_aloud() -> None:
     count.holds(view("node1", forced=True))
 
     assert len(count.ballots.exempt) == 1
-    assert "forced by an operator's oath" in count.ballots.exempt[0]
+    assert "forced by an operator" in count.ballots.exempt[0]
 
 
 def test_a_node_that_forgets_its_vote_configuration_is_seen() -> None:
     old, new = (NodeRecord(HOME, votes=VoteConfig(index, ())) for index in (3, 2))
 
-    with pytest.raises(Violation, match="goes back to 2"):
+    with pytest.raises(Violation, match="from 3 back to 2"):
         Ballots().persisted(NodeName("node1"), old, new)

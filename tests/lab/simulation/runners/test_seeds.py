@@ -24,7 +24,7 @@ def test_the_table_of_coverage_fits_80_columns_with_whole_labels() -> None:
     shown = text.getvalue()
     assert "…" not in shown
     assert all(f"\n{fault} " in shown for fault in FAULTS)
-    assert all(step.name.lower().replace("_", " ") in shown for step in list(Step)[1:])
+    assert all(step.description in shown for step in list(Step)[1:])
     assert shown.count(" 1k") == len(FAULTS) * (len(Step) - 1)
 
 

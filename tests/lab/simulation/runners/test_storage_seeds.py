@@ -43,7 +43,7 @@ def test_a_disk_that_refuses_nobody_is_noticed(monkeypatch: pytest.MonkeyPatch) 
     """The owner sleeps with a write under way until another one owns the volume."""
     assert _zombie_writes() == ""
     monkeypatch.setattr(LogicalUnit, "admit", lambda *_: None)
-    assert "is node" in _zombie_writes()
+    assert "(I3)" in _zombie_writes()
 
 
 def _zombie_writes() -> str:
