@@ -1,6 +1,6 @@
 """The cells of the matrix: every moment of a migration crossed with every fault.
 
-What cannot meet is listed with its reason.
+Impossible combinations are listed with the reason.
 """
 
 from dataclasses import dataclass
@@ -14,12 +14,12 @@ AT_STATES = (
     "coordinator: kill-coordinator, 9 s",
     "network: cut, 9 s",
 )
-"""What strikes in each state of a machine; steps have all rows."""
+"""The rows that are run in each state-machine state. Steps get all rows."""
 
 
 @dataclass(frozen=True, slots=True)
 class Cell:
-    """`hurt` is the name of a row."""
+    """A moment and the name of a row."""
 
     moment: Moment
     hurt: str
@@ -31,24 +31,24 @@ class Cell:
 NUMBERS = {moment.name: number for number, moment in enumerate(STEPS, start=1)}
 
 NEVER: tuple[tuple[str, int, int, str], ...] = (
-    ("source: storage-fails", 1, 14, "the VM's disks are opened at the other end"),
-    ("target: storage-fails", 11, 14, "the VM's disks are open already"),
-    ("target: kill-guest", 1, 3, "no process has been made for the VM there yet"),
-    ("target: evict", 1, 14, "a node that gets a VM, or has one, is not let go"),
-    ("source: kill-guest", 12, 14, "the VM has left, and its process ends by itself"),
-    ("source: pause-in-write", 11, 14, "its guest writes nothing any more"),
-    ("san: pause-owner-in-write", 11, 14, "nobody writes until the guest runs again"),
-    ("network: limit-bandwidth", 10, 13, "no page travels then"),
-    ("network: reset-connection", 1, 4, "the connection is not there yet"),
-    ("network: reset-connection", 12, 13, "the connection has served its purpose, and is closed"),
-    ("operators: cancel", 1, 1, "there is no attempt yet that could be cancelled"),
-    ("operators: cancel", 12, 14, "it is decided, and nobody can cancel it any more"),
+    ("source: storage-fails", 1, 14, "the VM's disks are opened on the target"),
+    ("target: storage-fails", 11, 14, "the VM's disks are already open"),
+    ("target: kill-guest", 1, 3, "the target has no worker for the VM yet"),
+    ("target: evict", 1, 14, "a node that owns or is receiving a VM cannot be evicted"),
+    ("source: kill-guest", 12, 14, "the VM has left, and its worker exits anyway"),
+    ("source: pause-in-write", 11, 14, "the guest no longer writes on the source"),
+    ("san: pause-owner-in-write", 11, 14, "nothing is written until the guest resumes"),
+    ("network: limit-bandwidth", 10, 13, "no pages are sent at this step"),
+    ("network: reset-connection", 1, 4, "the connection is not open yet"),
+    ("network: reset-connection", 12, 13, "the connection is already closed"),
+    ("operators: cancel", 1, 1, "there is no attempt to cancel yet"),
+    ("operators: cancel", 12, 14, "the attempt is already decided"),
 )
-"""Rows by how their names begin, the first and the last step that they cannot meet, and why."""
+"""Impossible combinations: (row name prefix, first step, last step, reason)."""
 
 
 def why_not(cell: Cell) -> str:
-    """Why the two cannot meet; empty for those that do."""
+    """Return why the cell is impossible, or "" if it is possible."""
     number = NUMBERS.get(cell.moment.name, 0)
     return next(
         (

@@ -1,24 +1,21 @@
-"""When a migration can be hurt: at each of its steps, and in each state of its two machines; and
-what kind of migration comes by there.
+"""The moments at which the matrix injects a fault, and the kind of migration that reaches each.
+
+A moment is a step of the migration, or a state of the source's or the target's state machine.
 """
 
-from collections.abc import Iterable
 from dataclasses import dataclass
 
 from agent.migration import source_states, target_states
-from agent.migration.context import Move
 from agent.policies import DEFAULT_POLICY
 from lab.simulation.operators import POST_COPY
 from protocol.names import Step, Verify
 
-OVER = "Done"
-"""Nothing stays of a machine in this state: there is no moment at which it could be hurt."""
-
 
 @dataclass(frozen=True, slots=True)
 class Road:
-    """A migration that comes by some moments. `first` is the row of the matrix that strikes before,
-    at the step `at`.
+    """How to run a migration so that it reaches a given moment.
+
+    `first_fault` names a row of the matrix that is injected beforehand, at `first_fault_step`.
     """
 
     policy: str = DEFAULT_POLICY
@@ -39,35 +36,53 @@ LEADERLESS = Road(at=Step.FIRST_ROUND, first="coordinator: kill-coordinator, 9 s
 LEFT_ALONE = Road(at=Step.PAUSE, first="coordinator: kill-coordinator, 9 s")
 BUSY = Road(verify=Verify.OFF, at=Step.FIRST_ROUND, first="san: slow-san, 9 s")
 
-ROADS: dict[str, dict[str, Road]] = {
+STATES: dict[str, dict[str, tuple[type, Road]]] = {
     "source": {
-        **dict.fromkeys(("Connecting", "Copying", "Landing", "Pausing", "SendingLast"), PLAIN),
-        **dict.fromkeys(("AwaitingState", "OpeningStorage", "Deciding", "Leaving"), PLAIN),
-        **dict.fromkeys(("Listing", "Serving"), PULLED),
-        "Digesting": PULLED_VERIFIED,
-        "Reconnecting": BROKEN,
-        "Ready": LEADERLESS,
-        "Consenting": LEFT_ALONE,
-        "Draining": BUSY,
-        "GivenUp": REFUSED,
+        "Connecting": (source_states.Connecting, PLAIN),
+        "Copying": (source_states.Copying, PLAIN),
+        "Landing": (source_states.Landing, PLAIN),
+        "Pausing": (source_states.Pausing, PLAIN),
+        "Ready": (source_states.Ready, LEADERLESS),
+        "Reconnecting": (source_states.Reconnecting, BROKEN),
+        "GivenUp": (source_states.GivenUp, REFUSED),
+        "SendingLast": (source_states.SendingLast, PLAIN),
+        "Draining": (source_states.Draining, BUSY),
+        "AwaitingState": (source_states.AwaitingState, PLAIN),
+        "OpeningStorage": (source_states.OpeningStorage, PLAIN),
+        "Deciding": (source_states.Deciding, PLAIN),
+        "Consenting": (source_states.Consenting, LEFT_ALONE),
+        "Leaving": (source_states.Leaving, PLAIN),
+        "Listing": (source_states.Listing, PULLED),
+        "Digesting": (source_states.Digesting, PULLED_VERIFIED),
+        "Serving": (source_states.Serving, PULLED),
     },
     "target": {
-        **dict.fromkeys(("Reserving", "Listening", "Receiving", "Digesting", "Received"), PLAIN),
-        **dict.fromkeys(("Opening", "Prepared", "Resuming"), PLAIN),
-        "Gathering": SAMPLED,
-        "Preparing": UNVERIFIED,
-        "Pulling": PULLED,
-        "AwaitingSource": BROKEN,
-        "GivenUp": REFUSED,
-        "Clearing": CANCELLED,
+        "Reserving": (target_states.Reserving, PLAIN),
+        "Listening": (target_states.Listening, PLAIN),
+        "Receiving": (target_states.Receiving, PLAIN),
+        "AwaitingSource": (target_states.AwaitingSource, BROKEN),
+        "GivenUp": (target_states.GivenUp, REFUSED),
+        "Digesting": (target_states.Digesting, PLAIN),
+        "Received": (target_states.Received, PLAIN),
+        "Gathering": (target_states.Gathering, SAMPLED),
+        "Opening": (target_states.Opening, PLAIN),
+        "Preparing": (target_states.Preparing, UNVERIFIED),
+        "Prepared": (target_states.Prepared, PLAIN),
+        "Resuming": (target_states.Resuming, PLAIN),
+        "Clearing": (target_states.Clearing, CANCELLED),
+        "Pulling": (target_states.Pulling, PULLED),
     },
 }
-"""By end and state. A new state of a machine belongs here, or the matrix has a hole."""
+"""By end and moment name: the state class, and the setup that reaches it.
+
+The names appear in `hvlab sim --matrix --json` and must not change when a class is renamed. Every
+state needs an entry except `Done`, in which the state machine is discarded at once.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Moment:
-    """A step, or, with `end`, the state that the machine of that end is in."""
+    """A step, or with `end` ("source" or "target") a state of that end's state machine."""
 
     name: str
     end: str = ""
@@ -76,18 +91,16 @@ class Moment:
         return f"{self.end} {self.name}".strip()
 
     @property
+    def state_type(self) -> type | None:
+        """The class of the state; None for a step."""
+        return STATES[self.end][self.name][0] if self.end else None
+
+    @property
     def road(self) -> Road:
         if self.end:
-            return ROADS[self.end][self.name]
+            return STATES[self.end][self.name][1]
         return PULLED if self.name == Step.PULL.value else PLAIN
 
 
-def states(moves: Iterable[Move]) -> list[str]:
-    """All that a machine can be in, in the order of its picture."""
-    names = (name for move in moves for name in (move.was, move.now))
-    return [name for name in dict.fromkeys(names) if name != OVER]
-
-
-STATES = {"source": states(source_states.MOVES), "target": states(target_states.MOVES)}
 STEPS = tuple(Moment(step.value) for step in Step)
 MACHINES = tuple(Moment(name, end) for end, names in STATES.items() for name in names)

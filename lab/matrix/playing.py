@@ -1,5 +1,5 @@
-"""Plays one cell: a calm lab, a migration, a fault at its moment, the healing; and what the checker
-says of the record of all that.
+"""Run one cell: start a migration in a healthy cluster, inject the fault at its moment, heal it,
+and check the run record.
 """
 
 import enum
@@ -26,15 +26,15 @@ TIMING = Timing(1.0, 3, grace_s=6.0)
 VM = VmName("vm1")
 SOURCE, TARGET = NodeName("node1"), NodeName("node2")
 STEPS_PER_S = 30
-"""What the guest does: nearly as fast as its pages travel, so that some are left for the switch."""
+"""The guest's write rate. It is close to the link's, so that dirty pages remain at switchover."""
 
 PLAYED_S = 12.0
 WELL_MAX_S = 45.0
-"""Within which all must be well after the last fault has healed."""
+"""Time within which the cluster must recover after the last fault has healed."""
 
 PUT_RIGHT_EVERY_S = 5.0
 PEACE_S = 35.0
-"""How long the record goes on after that, so that the checker sees what was left over."""
+"""How long recording continues after recovery, so that the checker can see leftovers."""
 
 
 class Verdict(enum.Enum):
@@ -45,8 +45,9 @@ class Verdict(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class Played:
-    """What came of a cell: how the attempt ended, where the VM is, and how long it took until all
-    was well. `why`: what is wrong, or why it proves nothing.
+    """The result of a cell: the attempt's decision, the VM's owner and the recovery time.
+
+    `reason` explains a failed or inconclusive verdict.
     """
 
     cell: Cell
@@ -58,7 +59,10 @@ class Played:
 
 
 def play(cell: Cell, seed: int = SEED, *, is_recorded: bool = True) -> Played:
-    """Without a record only those judge who look on: the simulation's own checks."""
+    """Run one cell.
+
+    Without `is_recorded`, only the simulation's checks apply and not the record checker.
+    """
     return _Play(cell, seed, is_recorded).play()
 
 
@@ -85,7 +89,7 @@ class _Play:
         self.looks: Callable[..., object] = self.cluster.world.after_event
         self.refused = ""
         self.hurting = 0
-        """How many faults have not healed yet."""
+        """The number of faults that have not healed yet."""
 
         self.ended_at = 0.0
 
@@ -109,7 +113,7 @@ class _Play:
             verdict = Verdict.INCONCLUSIVE
         return Played(self.cell, verdict, decision, owner, well_s, trouble)
 
-    # ---- the story
+    # ---- phases
 
     def _make(self) -> None:
         cluster = self.cluster
@@ -130,7 +134,7 @@ class _Play:
         cluster.run(PLAYED_S)
 
     def _heal(self) -> tuple[float, str]:
-        """How long it took until all was well after the last fault, and what is not."""
+        """Wait for healing and recovery. Return the recovery time and the remaining problems."""
         cluster = self.cluster
         lasts_s = max((hurt.lasts_s for hurt in self.faults), default=0.0)
         cluster.world.run_while(lambda: self.hurting > 0, cluster.world.now + lasts_s)
@@ -149,25 +153,27 @@ class _Play:
         of_volumes = volume_complaints(self.cluster) if self.has_disk else []
         return [*wounds(self.cluster), *self.cluster.checker.complaints(), *of_volumes]
 
-    # ---- the moment
+    # ---- injection
 
     def _reached(self, step: Step, attempt: AttemptId) -> None:
         if step is self.road.at and self.first is not None:
             self.cluster.world.after(0.0, self._strike, self.first, attempt)
         if step.value == self.cell.moment.name:
             if self.hurt.fault.startswith("kill"):
-                self._strike(self.hurt, attempt)  # between two actions of whoever has come to it
+                self._strike(self.hurt, attempt)  # between two actions of the process at this step
             else:
                 self.cluster.world.after(0.0, self._strike, self.hurt, attempt)
 
     def _look(self) -> None:
-        """Whether a machine is in the state that is waited for, after all others have looked."""
+        """Run the previous after-event hook, then inject the fault if the awaited state is
+        reached.
+        """
         self.looks()
         moment = self.cell.moment
         agent = self.cluster.machines[SOURCE if moment.end == "source" else TARGET].agent
         if agent is not None and self.hurt not in self.faults:
             for attempt, side in agent.core.attempts.sides.items():
-                if type(side.state).__name__ == moment.name:
+                if type(side.state) is moment.state_type:
                     self._strike(self.hurt, attempt)
 
     def _strike(self, hurt: Hurt, attempt: AttemptId) -> None:
@@ -181,22 +187,24 @@ class _Play:
             self.hurting += 1
             self.cluster.world.after(hurt.lasts_s, self._end, fault)
         else:
-            self.refused = f"{hurt.name} could not be done then"
+            self.refused = f"{hurt.name} could not be injected at that moment"
 
     def _end(self, fault: Fault) -> None:
         fault.end()
         self.hurting -= 1
         self.ended_at = self.cluster.world.now
 
-    # ---- the verdict
+    # ---- verdict
 
     def _wrong_end(self, decision: str, owner: str) -> str:
-        """Who was not hurt keeps what the decision gave it."""
+        """Return a message if the VM is not where the decision put it and the fault cannot explain
+        that.
+        """
         if self.cell.moment.name == Step.PULL.value and self.hurt.moves:
-            return ""  # the target may have lost its VM with what had not come
+            return ""  # the target may have lost the VM along with the missing pages
         keeper, actor = (TARGET, "target") if decision == "committed" else (SOURCE, "source")
         if actor not in self.hurt.moves and owner != keeper:
-            return f"{decision}: the VM is {owner}'s and not {keeper}'s, which was not hurt"
+            return f"{decision}: the VM is on {owner} instead of {keeper}, which had no fault"
         return ""
 
     def _broken_promises(self) -> str:
@@ -209,7 +217,7 @@ class _Play:
 
     def _doubt(self) -> str:
         if self.hurt not in self.faults:
-            return "its moment never came"
+            return "the migration never reached this moment"
         if self.refused:
             return self.refused
-        return "" if self.faults[self.hurt].took_effect() else "it took no effect"
+        return "" if self.faults[self.hurt].took_effect() else "the fault had no effect"

@@ -1,4 +1,4 @@
-"""The matrix as people and scripts read it: a row for each fault, a column for each moment."""
+"""The matrix as text, HTML and JSON: a row for each fault and a column for each moment."""
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
@@ -11,18 +11,19 @@ from lab.matrix.moments import MACHINES, STEPS
 from lab.matrix.playing import Played, Verdict
 from lab.matrix.rows import ACTORS, HURTS
 from protocol.names import Step
+from protocol.units import plural
 
-TITLE = "hvlab sim --matrix: every moment of a migration, and what can befall it"
+TITLE = "hvlab sim --matrix: every fault at every step and state of a migration"
 SIGNS = {"committed": "T", "aborted": "S", "never opened": "-"}
 LEGEND = (
-    "T: the VM moved to the target; S: it stayed at the source; -: the migration never began; "
-    "*: it started anew elsewhere, or by an operator's wish; blank: the two cannot meet. "
-    "BROKEN and ? (it proves nothing) are told below."
+    "T: the VM moved to the target; S: it stayed on the source; -: the migration never began; *: "
+    "the VM ended up on another node, by failover or on request; blank: impossible combination. "
+    "BROKEN (a check failed) and ? (inconclusive) are explained separately."
 )
 
 
 def sign(played: Played | None) -> str:
-    """What came of a cell, in a letter or two."""
+    """Return the short symbol for a cell's result; see `LEGEND`."""
     if played is None:
         return ""
     if played.verdict is Verdict.BROKEN:
@@ -35,62 +36,62 @@ def sign(played: Played | None) -> str:
 
 
 def steps_table(played: Mapping[Cell, Played]) -> Table:
-    """Every fault at every step."""
-    names = [step.name.lower().replace("_", " ") for step in Step]
-    caption = ", ".join(f"{step.value} {name}" for step, name in zip(Step, names, strict=True))
+    """Return the table of every fault at every step."""
+    caption = ", ".join(f"{step.value} {step.description}" for step in Step)
     rows = [[hurt, *(sign(played.get(Cell(at, hurt))) for at in STEPS)] for hurt in HURTS]
-    return Table("at each step", ["fault", *map(str, STEPS)], rows, f"{LEGEND}\n{caption}")
+    return Table("by migration step", ["fault", *map(str, STEPS)], rows, f"{LEGEND}\n{caption}")
 
 
 def states_table(played: Mapping[Cell, Played]) -> Table:
-    """What strikes in each state of both machines."""
+    """Return the table of faults in each state of the source and target state machines."""
     rows = []
     for moment in MACHINES:
         cells = [Cell(moment, hurt) for hurt in AT_STATES]
         rows.append([str(moment), *(sign(played.get(cell)) for cell in cells)])
-    return Table("in each state of source and target", ["state", *AT_STATES], rows)
+    return Table("by state of the source and target", ["state", *AT_STATES], rows)
 
 
 def summary(played: Iterable[Played], took_s: float) -> str:
-    """The last lines."""
+    """Return the closing lines of the report."""
     known = list(played)
     verdicts = Counter(one.verdict for one in known)
     ends = Counter(one.decision for one in known)
     slowest = max(known, key=lambda one: one.well_s)
     return "\n".join(
         [
-            f"{len(known)} cells in {took_s:.0f} s: {len(HURTS)} faults of {len(ACTORS)} actors at"
-            f" {len(STEPS)} steps, and {len(MACHINES)} states; {len(EMPTY)} more cannot be",
-            f"{ends['committed']} migrations committed, {ends['aborted']} aborted,"
-            f" {ends['never opened']} never began",
-            f"slowest to be well again: {slowest.well_s:.1f} s ({slowest.cell})",
-            f"broken: {verdicts[Verdict.BROKEN] or 'none'};"
-            f" inconclusive: {verdicts[Verdict.INCONCLUSIVE] or 'none'}",
+            f"{plural(len(known), 'cell')} in {took_s:.0f} s: {len(HURTS)} faults of "
+            f"{len(ACTORS)} actors at {len(STEPS)} steps, and {len(MACHINES)} states; "
+            f"{len(EMPTY)} more are impossible",
+            f"{plural(ends['committed'], 'migration')} committed, {ends['aborted']} aborted, "
+            f"{ends['never opened']} never began",
+            f"slowest recovery: {slowest.well_s:.1f} s ({slowest.cell})",
+            f"failed: {verdicts[Verdict.BROKEN] or 'none'}; inconclusive: "
+            f"{verdicts[Verdict.INCONCLUSIVE] or 'none'}",
         ]
     )
 
 
 def off(played: Iterable[Played]) -> list[str]:
-    """A sentence for each cell that is not as it should be."""
+    """Return a message for each failed or inconclusive cell."""
     return [f"{one.cell}: {one.why}" for one in played if one.verdict is not Verdict.KEPT]
 
 
 def html(machine: Machine, command: str, played: Sequence[Played], took_s: float) -> str:
-    """The whole file."""
+    """Return the report as an HTML page."""
     by_cell = {one.cell: one for one in played}
-    actors = Table("actors", ("actor", "who that is"), [*ACTORS.items()])
+    actors = Table("actors", ("actor", "description"), [*ACTORS.items()])
     missing = [(str(cell), why) for cell, why in EMPTY.items()]
     wrong = [(str(one.cell), one.why) for one in played if one.verdict is not Verdict.KEPT]
     tables = [
-        *([Table("not as it should be", ("cell", "why"), wrong)] if wrong else []),
+        *([Table("failed or inconclusive cells", ("cell", "why"), wrong)] if wrong else []),
         *(steps_table(by_cell), states_table(by_cell), actors),
-        Table("cells that cannot be", ("cell", "why"), missing),
+        Table("impossible cells", ("cell", "why"), missing),
     ]
-    return page(TITLE, machine, command, [Section("The matrix", summary(played, took_s), tables)])
+    return page(TITLE, machine, command, [Section("Fault matrix", summary(played, took_s), tables)])
 
 
 def as_data(played: Sequence[Played]) -> dict[str, Any]:
-    """For scripts: each cell by its moment, actor and fault."""
+    """Return the report for `--json`."""
     return {
         "ok": all(one.verdict is Verdict.KEPT for one in played),
         "cells": [

@@ -1,7 +1,7 @@
-"""Who is hurt in a migration, by what and for how long: every fault that the simulation knows,
-aimed at the parts of one attempt.
+"""The rows of the matrix: every fault of the simulation, with its victim and duration.
 
-A fault that is new in a table of `lab.simulation` is a row of the matrix from then on.
+A fault that is added to `NODE_FAULTS`, `LAB_FAULTS` or `STORAGE_FAULTS` becomes a row
+automatically.
 """
 
 import enum
@@ -26,7 +26,7 @@ from lab.simulation.net import Way
 from protocol.names import AttemptId, NodeName, VmName
 
 USUAL_S = 9.0
-"""How long a fault lasts of which nothing else is said: three leases."""
+"""The default duration of a fault: three leases."""
 
 LENGTHS_S = {
     "kill": (0.3, USUAL_S),
@@ -35,33 +35,33 @@ LENGTHS_S = {
     "kill-coordinator": (0.3, USUAL_S),
     "pause-coordinator": (1.0, 5.0, 20.0),
 }
-"""Shorter and longer than a lease, where that makes a difference."""
+"""Durations below and above a lease, for the faults where that matters."""
 
 ACTORS = {
-    "source": "the node that has the VM",
-    "target": "the node that gets it",
-    "coordinator": "whoever leads, and its way to the store",
-    "witness": "the voter that is no node",
-    "network": "the wires between both ends, or between all",
-    "san": "the disks that all share",
-    "operators": "people who want something else meanwhile",
+    "source": "the node that the VM leaves",
+    "target": "the node that receives the VM",
+    "coordinator": "the leader and its connection to the store",
+    "witness": "the disk or file share that has a vote",
+    "network": "the links between source and target, or between all nodes",
+    "san": "the shared disks",
+    "operators": "operator requests during the migration",
 }
 ENDS = ("source", "target")
 
 
 class Needs(enum.Enum):
-    """What a lab must have for a fault."""
+    """What the cluster must have for a fault to be possible."""
 
     NOTHING = "three nodes"
     WITNESS = "a witness with a vote"
     SPARE = "a node that may join"
-    NETWORKS = "a network for migrations alone"
+    NETWORKS = "a dedicated migration network"
     SAN = "a shared volume with the VM's disk"
 
 
 @dataclass(frozen=True, slots=True)
 class Aim:
-    """The migration that is hurt. `attempt` is 0 before the store has heard of it."""
+    """The migration that a fault targets. `attempt` is 0 before the attempt is in the store."""
 
     cluster: SimCluster
     vm: VmName
@@ -70,19 +70,22 @@ class Aim:
     attempt: AttemptId
 
     def node(self, actor: str) -> NodeName:
-        """The source, for who is none of its ends."""
+        """Return the target node for the actor "target", and the source for all others."""
         return self.target if actor == "target" else self.source
 
     @property
     def ways(self) -> tuple[Way, ...]:
-        """Between both ends, on all networks."""
+        """The paths between source and target, on all networks."""
         ends = (self.source, self.target)
         return ways_of(self.cluster, ends, ends)
 
 
 @dataclass(frozen=True, slots=True)
 class Hurt:
-    """A row of the matrix. `moves`: the ends that may lose the VM by it, whatever was decided."""
+    """A row of the matrix.
+
+    `may_lose_vm` lists the ends that can lose the VM to it, whatever the decision.
+    """
 
     actor: str
     fault: str
@@ -96,10 +99,10 @@ class Hurt:
         return f"{self.actor}: {self.fault}" + (f", {self.lasts_s:g} s" if self.lasts_s else "")
 
 
-# ---- faults that have a table already
+# ---- faults from the simulation's catalog
 
 OF_ONE_NODE = ("cut-san", "preempt-key", "pause-in-write")
-"""Faults of storage that hurt the node that they are told; the others find their victim."""
+"""Storage faults that affect a given node. The others choose their own victim."""
 
 OF_COORDINATORS = (
     "kill-coordinator",
@@ -150,7 +153,7 @@ def _lab_row(fault: str, lasts_s: float) -> Hurt:
     return Hurt("coordinator" if is_led else "network", fault, lasts_s, make)
 
 
-# ---- faults that need to know of which migration
+# ---- faults that depend on the migration
 
 
 def _cut_leader(aim: Aim) -> Fault:
@@ -160,12 +163,12 @@ def _cut_leader(aim: Aim) -> Fault:
 
 
 def _cut_one_way(actor: str, aim: Aim) -> Fault:
-    """What `actor` sends to the other end is lost."""
+    """Drop what `actor` sends to the other end."""
     return Cut(aim.cluster, tuple(way for way in aim.ways if way[1] == aim.node(actor)))
 
 
 def _cut_network(network: str, aim: Aim) -> Fault:
-    """Between all nodes; the coordinator is reached."""
+    """Cut one network between all nodes. The coordinator stays reachable."""
     nodes = list(aim.cluster.machines)
     ways = ways_of(aim.cluster, nodes, nodes)
     return Cut(aim.cluster, tuple(way for way in ways if way[0] == network))
@@ -182,7 +185,7 @@ def _drain(actor: str, aim: Aim) -> Fault:
 OF_A_MIGRATION: tuple[Hurt, ...] = (
     Hurt("coordinator", "isolate", USUAL_S, _cut_leader),
     Hurt("network", "cut", 1.0, _cut_pair),
-    # Who does not hear the other for a lease may have to leave the view.
+    # After a cut that lasts a lease, either end may have to leave the view.
     Hurt("network", "cut", USUAL_S, _cut_pair, moves=ENDS),
     Hurt("network", "cut-to-target", USUAL_S, partial(_cut_one_way, "source"), moves=ENDS),
     Hurt("network", "cut-to-source", USUAL_S, partial(_cut_one_way, "target"), moves=ENDS),
@@ -221,4 +224,4 @@ HURTS: dict[str, Hurt] = {
     for hurt in (*_known(), *OF_A_MIGRATION)
     if hurt.actor == actor
 }
-"""All rows by name, those of one actor together."""
+"""All rows by name, grouped by actor."""

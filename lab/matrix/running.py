@@ -1,4 +1,4 @@
-"""Plays the whole matrix in processes, and shows what came of it."""
+"""Run the whole matrix in a process pool and print the results."""
 
 import time
 from collections.abc import Sequence
@@ -16,7 +16,7 @@ from lab.simulation.runners.display import all_played
 def play_matrix(
     seed: int | None = None, processes: int = 2, console: Console | None = None
 ) -> list[Played]:
-    """Every cell; another seed tells the same stories by another chance."""
+    """Run every cell and print the tables. Another `seed` runs the same cells with other timing."""
     console, began = console or Console(), time.monotonic()
     one = partial(play, seed=SEED if seed is None else seed)
     played = all_played("cells", one, CELLS, processes, console)

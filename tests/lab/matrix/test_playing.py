@@ -2,10 +2,13 @@
 missing.
 """
 
+from typing import get_args
+
 import pytest
 
+from agent.migration import source_states, target_states
 from lab.matrix.cells import CELLS, CROSSED, EMPTY, Cell
-from lab.matrix.moments import MACHINES, ROADS, STATES, STEPS
+from lab.matrix.moments import MACHINES, STEPS
 from lab.matrix.playing import WELL_MAX_S, Played, Verdict, play
 from lab.matrix.rows import HURTS
 from lab.simulation.faults.catalog import FAULTS
@@ -77,9 +80,9 @@ def test_every_fault_that_the_simulation_knows_has_a_row() -> None:
 
 
 def test_every_state_of_both_machines_has_a_migration_that_comes_by() -> None:
-    assert {end: set(names) for end, names in STATES.items()} == {
-        end: set(roads) for end, roads in ROADS.items()
-    }
+    for end, states in (("source", source_states), ("target", target_states)):
+        covered = {moment.state_type for moment in MACHINES if moment.end == end}
+        assert covered == set(get_args(states.State)) - {states.Done}
 
 
 def test_no_step_and_no_state_is_without_a_cell_and_what_cannot_be_says_why() -> None:
