@@ -1,4 +1,4 @@
-"""`python -m lab.exploration`: explore the stories bound by bound, as far as the time goes."""
+"""`python -m lab.exploration`: explore scenarios with increasing bounds until the time limit."""
 
 import argparse
 import sys
@@ -17,9 +17,12 @@ from lab.exploration.stories import STORIES, Story
 def rows_of(
     story: Story, bounds: Iterator[int], until_s: float, chosen: argparse.Namespace
 ) -> bool:
-    """Explore one story under growing bounds and show a line for each; True if nothing broke."""
+    """Explore one scenario and print a row for each bound.
+
+    Return True if no invariant was violated.
+    """
     console = Console()
-    table = Table("deviations", "complete", "states", "executions", "events", "outage max")
+    table = Table("deviations", "complete", "states", "executions", "events", "longest outage")
     table.title = f"{story.name}: {story.says}"
     broken: list[tuple[str, tuple[str, ...]]] = []
     for bound in bounds:
@@ -27,7 +30,7 @@ def rows_of(
         tally = explore(story, budget, until_s, chosen.processes, console)
         table.add_row(
             str(bound),
-            "yes" if tally.is_complete else "no, time is up",
+            "yes" if tally.is_complete else "no, timed out",
             f"{tally.states:,}",
             f"{tally.executions + tally.merged:,}",
             f"{tally.events:,}",
@@ -38,7 +41,7 @@ def rows_of(
             break
     console.print(table)
     for words, trail in broken[:5]:
-        console.print(f"broken: {words}", markup=False)
+        console.print(f"violation: {words}", markup=False)
         for line in trail:
             console.print(f"    {line}", markup=False)
     return not broken
@@ -47,24 +50,34 @@ def rows_of(
 def main() -> int:
     parser = argparse.ArgumentParser(
         prog="python -m lab.exploration",
-        description="Go through every execution of a short story on the shipped cores: crashes,"
-        " frozen nodes, leader changes and lost, late or doubled messages at every point.",
+        description="Explore every execution of a short scenario on the real cores, with "
+        "crashes, frozen nodes, leader changes and lost, delayed or duplicated "
+        "messages at every point.",
         epilog="example: python -m lab.exploration --story hand-over --deviations 2 --minutes 10",
     )
     parser.add_argument("--story", choices=[story.name for story in STORIES], action="append")
-    parser.add_argument("--deviations", type=int, default=6, help="at most, in one execution (6)")
-    parser.add_argument("--minutes", type=float, default=15.0, help="for each story (15)")
+    parser.add_argument(
+        "--deviations",
+        type=int,
+        default=6,
+        help="maximum number of faults in one execution (default: 6)",
+    )
+    parser.add_argument(
+        "--minutes", type=float, default=15.0, help="time limit for each scenario (default: 15)"
+    )
     parser.add_argument(
         "--without",
         action="append",
         default=[],
         choices=["crashes", "messages", "expiries", "leaders"],
-        help="leave out deviations of a kind, to come further with the others",
+        help="exclude one kind of fault, to search deeper with the others",
     )
     parser.add_argument("--processes", type=int, default=2)
     chosen = parser.parse_args()
     if not 0 <= chosen.deviations <= 6 or chosen.minutes <= 0 or chosen.processes < 1:
-        parser.error("deviations are 0 to 6, minutes more than 0, processes at least 1")
+        parser.error(
+            "--deviations must be 0 to 6, --minutes greater than 0 and --processes at least 1"
+        )
     is_well = True
     for name in chosen.story or [story.name for story in STORIES]:
         until_s = time.monotonic() + 60 * chosen.minutes

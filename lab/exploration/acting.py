@@ -1,4 +1,4 @@
-"""Takes a state one event further, and carries out what the cores want done."""
+"""Advance a state by one event and execute the cores' actions."""
 
 import functools
 from collections.abc import Callable
@@ -33,7 +33,7 @@ ROWS_MAX = 10_000
 
 
 def step(world: World) -> None:
-    """The oldest thing under way arrives; without any, time passes to what comes next."""
+    """Deliver the oldest deliverable item, or fire the next timer if there is none."""
     for index, item in enumerate(world.queue):
         if not _waits(world, item):
             del world.queue[index]
@@ -46,7 +46,9 @@ def step(world: World) -> None:
 
 
 def next_actor(world: World) -> str:
-    """Whom the next event happens to: a node or a coordinator."""
+    """Return the node or coordinator that the next event happens to; "" for the release of delayed
+    items.
+    """
     for item in world.queue:
         if not _waits(world, item):
             return item.to
@@ -54,16 +56,16 @@ def next_actor(world: World) -> str:
 
 
 def _waits(world: World, item: Item) -> bool:
-    """Its receiver is frozen; what is under way to nobody does not wait."""
+    """Return whether the item's receiver is frozen. An item for a dead receiver does not wait."""
     place = world.seats.get(item.to) or world.machines[NodeName(item.to)]
     return place.core is not None and place.frozen_until_s > world.now
 
 
-# ---- time
+# ---- timers
 
 
 def _let_time_pass(world: World) -> None:
-    """One thing that is due; of several the first by kind and name."""
+    """Fire the earliest timer. Ties are broken by kind and name."""
     due = min(_timers(world), key=lambda timer: timer[:3])
     world.now = max(world.now, due[0])
     due[3]()
@@ -101,7 +103,7 @@ def _tick_leader(world: World, seat: Seat) -> None:
     feed_leader(world, seat, lead_events.Tick())
 
 
-# ---- lives
+# ---- process start
 
 
 def start_leader(world: World, seat: Seat) -> None:
@@ -111,7 +113,7 @@ def start_leader(world: World, seat: Seat) -> None:
     _lead(world, seat, seat.core.begin(world.now))
 
 
-# ---- arrivals
+# ---- delivery
 
 
 def _arrive(world: World, item: Item) -> None:
@@ -180,7 +182,7 @@ def _greeted(world: World, machine: Machine, item: Item) -> None:
     if source.core is None:
         return
     if not fits:
-        refused = agent_events.PeerLost(order.attempt, "the target refused the greeting")
+        refused = agent_events.PeerLost(order.attempt, "the target rejected the handshake")
         world.queue.append(own_item(source, "fed", refused))
         return
     assert guest is not None
@@ -201,7 +203,7 @@ def _peer_said(world: World, machine: Machine, item: Item) -> None:
         feed(world, machine, agent_events.PeerSaid(attempt, message))
 
 
-# ---- what cores want done
+# ---- actions of the cores
 
 
 def feed(world: World, machine: Machine, event: agent_events.Event) -> None:
@@ -263,7 +265,7 @@ def _act(world: World, machine: Machine, action: Any) -> None:
 
 
 def _move(world: World, machine: Machine, action: Any) -> None:
-    """What a migration wants done: all of it takes one arrival."""
+    """Execute a migration action. Each completes with a single delivery."""
     own = functools.partial(own_item, machine)
     put = world.queue.append
     record = RoundRecord(0, 1, 0, 4096, float(world.left_pages), world.left_pages)
@@ -271,7 +273,7 @@ def _move(world: World, machine: Machine, action: Any) -> None:
         case agent_actions.Connect():
             target = world.machines[action.target.node]
             if target.core is None:
-                put(own("fed", agent_events.PeerLost(action.attempt, "nobody answers")))
+                put(own("fed", agent_events.PeerLost(action.attempt, "the target is unreachable")))
             else:
                 put(Item(target.node, "", "greet", action, origin=machine.node))
         case agent_actions.SendRound(attempt, number):
@@ -289,10 +291,10 @@ def _move(world: World, machine: Machine, action: Any) -> None:
             for other in world.alive():
                 assert other.core is not None
                 if other is not machine and attempt in other.core.attempts.sides:
-                    lost = agent_events.PeerLost(attempt, "the other end closed it")
+                    lost = agent_events.PeerLost(attempt, "the peer closed the connection")
                     put(own_item(other, "fed", lost))
                     over = lacks_pages(machine, attempt)
-                    put(broken(other, attempt, "the other end closed it", over))
+                    put(broken(other, attempt, "the peer closed the connection", over))
         case _ if isinstance(action, PullAction):
             pull(world, machine, action)
 
@@ -342,11 +344,11 @@ def _order(world: World, seat: Seat, link: LinkId, message: Any) -> None:
 
 
 def ask(world: World, request: Request) -> None:
-    """An operator asks whoever leads."""
+    """Submit an operator request to the leader."""
     for seat in world.seats.values():
         if seat.core is not None and seat.core.leads:
             world.requests += 1
             asked = lead_events.Asked(RequestId(world.requests), request)
             feed_leader(world, seat, asked)
             return
-    raise AssertionError("nobody leads")
+    raise AssertionError("no coordinator is leading")

@@ -1,4 +1,4 @@
-"""What may go otherwise at one point of an execution: each deviation once, by name."""
+"""Deviations: the faults that can be injected at one point of an execution."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
@@ -9,19 +9,25 @@ from lab.exploration.world import NODES, TIMING, Item, Late, Machine, Seat, Worl
 from protocol.names import NodeName
 
 LATE_S = (0.0, TIMING.delay_s, TIMING.support_s + TIMING.delay_s)
-"""A late message comes behind what is under way, a heartbeat later, or when promises are over."""
+"""Message delays: behind everything in flight, by one heartbeat, and until lease grants have
+expired.
+"""
 
 FROZEN_S = TIMING.support_s + TIMING.delay_s
-"""Longer than a lease: when the process goes on it has none any more."""
+"""Longer than a lease, so the lease has expired when the process resumes."""
 
 MESSAGES = ("told", "beat", "peer", "greet")
 PULLED = "late"
-"""Sent again on each connection until it is there: never lost, but maybe late, or there twice."""
+"""Item kind of the late post-copy pages.
+
+They are re-sent on every connection until they arrive, so they can be delayed or duplicated but not
+lost.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Budget:
-    """How many deviations of each kind an execution may still have, and how many in all."""
+    """How many more deviations an execution may have, by kind and in total."""
 
     crashes: int = 2
     messages: int = 2
@@ -35,7 +41,7 @@ class Budget:
 
 @dataclass(frozen=True, slots=True)
 class Deviation:
-    """`kind` is the budget that it takes from."""
+    """One fault. `kind` names the `Budget` field that it uses up."""
 
     kind: str
     how: str
@@ -48,10 +54,10 @@ class Deviation:
 
 
 def deviations(world: World, budget: Budget) -> Iterator[Deviation]:
-    """All that is possible at this point, within the budget.
+    """Yield every deviation that is possible now and within the budget.
 
-    Who is not about to do anything may as well die a moment later: processes are hurt right before
-    something happens to them.
+    Only the process that handles the next event is affected: crashing an idle process now is
+    equivalent to crashing it just before its next event.
     """
     if budget.total <= 0:
         return
@@ -69,7 +75,7 @@ def _of_node(world: World, machine: Machine, budget: Budget) -> Iterator[Deviati
         return
     if budget.crashes:
         yield Deviation("crashes", "crash and restart", machine.node)
-        yield Deviation("crashes", "crash for good", machine.node)
+        yield Deviation("crashes", "crash permanently", machine.node)
     if budget.expiries and machine.frozen_until_s <= world.now:
         yield Deviation("expiries", "freeze beyond the lease", machine.node)
 
@@ -78,8 +84,8 @@ def _of_leader(world: World, seat: Seat, budget: Budget) -> Iterator[Deviation]:
     if seat.core is None or not seat.core.leads or seat.frozen_until_s > world.now:
         return
     if budget.leaders:
-        yield Deviation("leaders", "another leads after the death of", seat.name)
-        yield Deviation("leaders", "another leads while there sleeps", seat.name)
+        yield Deviation("leaders", "take over from dead leader", seat.name)
+        yield Deviation("leaders", "take over from frozen leader", seat.name)
     if budget.crashes:
         yield Deviation("crashes", "restart", seat.name)
 
@@ -99,7 +105,7 @@ def _of_messages(world: World) -> Iterator[Deviation]:
 
 
 def next_message(world: World) -> Item | None:
-    """What is about to arrive, if it came over a wire."""
+    """Return the next item to be delivered if it is a network message, otherwise None."""
     if not world.queue:
         return None
     item = world.queue[0]
@@ -118,14 +124,14 @@ def apply(world: World, deviation: Deviation) -> None:
     match deviation.how:
         case "crash and restart":
             kill(world, world.machines[NodeName(deviation.whom)])
-        case "crash for good":
+        case "crash permanently":
             kill(world, world.machines[NodeName(deviation.whom)], None)
         case "freeze beyond the lease":
             machine = world.machines[NodeName(deviation.whom)]
             machine.frozen_until_s = world.now + FROZEN_S
         case "restart":
             kill_leader(world, world.seats[deviation.whom])
-        case "another leads after the death of" | "another leads while there sleeps":
+        case "take over from dead leader" | "take over from frozen leader":
             _change_leader(world, deviation)
         case _:
             _hurt_message(world, deviation)
@@ -136,7 +142,7 @@ def _change_leader(world: World, deviation: Deviation) -> None:
     other = next(s for s in world.seats.values() if s is not seat)
     if other.core is None:
         other.starts_at_s = world.now
-    if deviation.how.startswith("another leads after"):
+    if deviation.how.startswith("take over from dead leader"):
         kill_leader(world, seat, None)
         return
     seat.frozen_until_s = world.now + FROZEN_S
@@ -158,7 +164,7 @@ def _hurt_message(world: World, deviation: Deviation) -> None:
         else:
             del world.queue[0]
         return
-    # A link keeps its order: all that is under way on it comes late together.
+    # A link preserves order, so everything in flight on it is delayed together.
     held = tuple(other for other in world.queue if other is item or _same_way(other, item))
     world.queue[:] = [other for other in world.queue if not any(other is one for one in held)]
     if deviation.by_s:

@@ -1,8 +1,8 @@
-"""Goes through every execution of a story within a bound, each state once, and judges all of them.
+"""Depth-first search over all executions of a scenario within a budget of deviations.
 
-Depth first: before every event each possible deviation is tried on a copy. Where nothing is under
-way the state is remembered with what of the budget is left; a state that was met before, with as
-much left, leads nowhere new.
+Before each event, every possible deviation is tried on a copy of the state. States with nothing in
+flight are remembered with their remaining budget. A state that was already visited with at least
+that budget is pruned.
 """
 
 import pickle
@@ -16,29 +16,29 @@ from lab.exploration.judge import Broken, Judge
 from lab.exploration.world import TIMING, World
 
 OUTAGE_MAX_S = 4 * (TIMING.support_s + TIMING.delay_s + TIMING.outlast_s)
-"""No copy may be missing for longer where liveness is promised: detection, promises that run out
-and a start wait, and all of it again for what goes wrong on the way.
+"""The longest allowed time without a running copy while liveness is required: failure detection,
+expiry of lease grants and the restart wait, with margin for further faults during recovery.
 """
 
 NOTHING_LEFT = Budget(0, 0, 0, 0, 0)
 
 CALM_S = 3 * TIMING.support_s
-"""So long all must have been well before an execution counts as ended."""
+"""How long the cluster must stay healthy before an execution counts as finished."""
 
 
 @dataclass(slots=True)
 class Tally:
-    """What was seen."""
+    """Statistics and violations of a search."""
 
     states: int = 0
-    """Different ones, where nothing was under way."""
+    """Distinct states with nothing in flight."""
 
     events: int = 0
     executions: int = 0
     merged: int = 0
     longest_outage_s: float = 0.0
     unpromised: int = 0
-    """Executions that ended without a copy where nothing is promised: no quorum was left."""
+    """Executions that ended without recovering because no quorum or coordinator was left."""
 
     broken: list[tuple[str, tuple[str, ...]]] = field(default_factory=list)
     is_complete: bool = True
@@ -55,7 +55,10 @@ class Tally:
 
 
 class Explorer:
-    """One story, one bound. `is_over` ends it early; then the tally says that it is incomplete."""
+    """Explores one scenario.
+
+    When `should_stop` returns True, the search ends and is marked incomplete.
+    """
 
     def __init__(
         self,
@@ -71,13 +74,15 @@ class Explorer:
         self._met: dict[int, list[Budget]] = {}
 
     def first(self, world: World, budget: Budget) -> list[tuple[bytes, Budget]]:
-        """The executions with one deviation, not yet gone through: work that can be shared."""
+        """Return the pickled states after each possible first deviation, unexplored, for parallel
+        search.
+        """
         begun: list[tuple[bytes, Budget]] = []
         self._run(world, budget, lambda kept, left, _: begun.append((kept, left)))
         return begun
 
     def explore(self, world: World, budget: Budget) -> None:
-        """This execution from here on, and all that deviate from it."""
+        """Explore the execution from `world` on, and all that deviate from it."""
         self._run(world, budget, lambda kept, left, _: self.explore(pickle.loads(kept), left))
 
     def _run(

@@ -1,9 +1,11 @@
-"""What makes two states the same: all that can still matter, and nothing that only counts up.
+"""State hashing: two states are equal if they differ only in what cannot affect their future.
 
-Times are seen from now, and what is long past is only that. Numbers that are merely compared for
-being equal (of heartbeats, links, works, revisions) become the order in which they are met. Words
-for people (the event log, reasons) are left out, and so are the clocks of LooksAlive and IsAlive:
-no guest of an exploration hangs.
+Times are made relative to now, and all times in the distant past are equal. Ids that are only
+compared for equality (of heartbeats, links, store requests and revisions) are renumbered in order
+of appearance. Counters and text for people (event log, reasons) are ignored. So are the LooksAlive
+and IsAlive timers, because no guest hangs in an exploration.
+
+The tables below name attributes of the cores as strings. A test checks that each still exists.
 """
 
 import dataclasses
@@ -40,32 +42,28 @@ ONLY_EQUAL = {
     "revision": "revision",
     "revisions": "revision",
 }
-"""Fields whose integers are ids; those of one kind are named together."""
+"""Attributes whose integers are ids, each with its id space."""
 
 LEFT_OUT = {
-    *("trail", "links", "requests", "dials", "_ping_seq", "stamp", "by", "events", "story"),
-    *("config", "_rng", "text", "reason", "asked_at", "joined_at", "restarted_at", "ended_at"),
-    *(
-        "steps",
-        "seconds",
-        "parts",
-        "_seq_of_pen",
-        "_base_s",
-        "_slot",
-        "none_since_s",
-        "_watchers",
-        "lives",
-        "_records",
-    ),
+    # Bookkeeping of the exploration itself.
+    *("trail", "links", "requests", "dials", "lives", "none_since_s"),
+    # Counters, statistics and the heartbeat schedule, which is hashed as the next send time.
+    *("_ping_seq", "stamp", "events", "steps", "seconds", "parts", "_base_s", "_slot"),
+    # Configuration, history and text for people.
+    *("config", "_records", "story", "by", "text", "reason"),
+    *("asked_at", "joined_at", "ended_at"),
 }
 
 
 TIMELESS = (Endpoint, Limits, Member, Timing, View, VmSpec, VoteConfig)
-"""Values that hold neither times nor ids: their own hash says all."""
+"""Types without times or ids, for which the built-in hash is enough."""
 
 
 def fingerprint(world: World) -> int:
-    """Of this process: strings hash otherwise in another one."""
+    """Return the state's hash.
+
+    It is valid only in this process, because string hashes are salted.
+    """
     return hash(_Walk(world).of(world, ""))
 
 
@@ -151,7 +149,7 @@ class _Walk:
         return frozenset(rows)
 
     def _book(self, book: StoreCache, _: str) -> Hashable:
-        """Rows in memory that are the store's newest are said already."""
+        """Reduce a cache that matches the store to its keys; the rows are hashed with the store."""
         kept = self._store._kept
         if all(kept.get(key, (None, 0))[1] == rev for key, rev in book.revisions.items()):
             return frozenset(book.revisions)

@@ -1,4 +1,4 @@
-"""The workers of one machine, as little of them as decides who runs."""
+"""A minimal model of one machine's workers: just enough to decide which guests run."""
 
 from dataclasses import dataclass, field
 
@@ -8,7 +8,7 @@ from protocol.names import AttemptId, Epoch, Hold, VmName
 
 @dataclass(slots=True)
 class Guest:
-    """One worker. `memory` names what its pages hold: a start from nothing makes a new one."""
+    """One worker. `memory` identifies the content of its pages; each cold boot gets a new value."""
 
     vm: VmName
     epoch: Epoch
@@ -17,21 +17,21 @@ class Guest:
     attempt: AttemptId | None = None
     is_made: bool = False
     is_taken: bool = False
-    """A source has been let in; no other connection is."""
+    """A source has connected; further connections are rejected."""
 
     lacks_pages: bool = False
     lacks_late: bool = False
-    """It is not known yet which of its pages are old."""
+    """The final list of stale pages has not arrived yet."""
 
     pulls: bool = False
 
     is_ended: bool = False
-    """Only its pages are left."""
+    """The guest has ended, but its pages are kept for post-copy."""
 
 
 @dataclass(slots=True)
 class Guests:
-    """All that a machine has; they end with its agent."""
+    """All workers of a machine. They exit with its agent."""
 
     lease_end_s: float = 0.0
     there: dict[VmName, Guest] = field(default_factory=dict)

@@ -1,4 +1,4 @@
-"""What must hold in every state, and when a state is well again."""
+"""The invariants of every explored state, and the conditions for a healthy one."""
 
 from typing import Any
 
@@ -7,15 +7,15 @@ from protocol.names import Incarnation
 
 MAJORITY = 2
 READ_MAX = 4096
-"""How many rows are kept unpacked: most events leave them as they are."""
+"""Size of the cache of decoded rows. Most events change no row."""
 
 
 class Broken(AssertionError):
-    """A promise was broken; the sentence says which."""
+    """An invariant was violated."""
 
 
 class Judge:
-    """Believes nobody: looks at the guests, the leases and the rows themselves."""
+    """Checks the guests, leases and rows directly, without trusting the cores."""
 
     def __init__(self) -> None:
         self._read: dict[tuple[str, int], dict[str, Any] | None] = {}
@@ -25,22 +25,23 @@ class Judge:
         if len(running) > 1:
             raise Broken(f"two copies run: on {' and on '.join(running)}")
         if any(guest.lacks_late for guest in world.running_guests()):
-            raise Broken("a copy runs, and it is not known which of its pages are old")
+            raise Broken("a copy runs before it knows which of its pages are stale")
         row = self._row(world, "vm/vm")
         if row is None:
             return
         for life in running:
             if row["owner_incarnation"] != life or not row["live"]:
                 raise Broken(
-                    f"a copy runs on {life}, and the VM is {row['owner_incarnation']}'s"
-                    f" ({'live' if row['live'] else 'stopped'})"
+                    f"a copy runs on {life}, but the VM's owner is {row['owner_incarnation']} "
+                    f"({'live' if row['live'] else 'stopped'})"
                 )
         self._leases(world)
 
     def _leases(self, world: World) -> None:
-        """A view that comes to hold leaves nobody outside of it with a lease.
+        """Check that no node outside a newly committed view has a lease.
 
-        Later somebody may have one by the next view before that is known to hold.
+        Each view is checked only once: later a node can get a lease from the next view before that
+        is known to be committed.
         """
         view = self._row(world, "view")
         held = None if view is None else view["held_view"]
@@ -52,10 +53,14 @@ class Judge:
             assert machine.core is not None
             outside = machine.core.incarnation not in members
             if outside and machine.guests.lease_end_s > world.now:
-                raise Broken(f"view {held['number']} holds, and outside of it one has a lease")
+                raise Broken(
+                    f"view {held['number']} is committed, but a node outside it has a lease"
+                )
 
     def is_promised(self, world: World) -> bool:
-        """A coordinator and a quorum of nodes are there, and none of them sleeps."""
+        """Return whether a majority of nodes is running and not frozen, and a coordinator runs or
+        will start.
+        """
         awake = [m for m in world.alive() if m.frozen_until_s <= world.now]
         leaders = [s for s in world.seats.values() if s.core is not None or s.starts_at_s < 1e9]
         return len(awake) >= MAJORITY and bool(leaders)
@@ -64,27 +69,30 @@ class Judge:
         return self._is_still(world) and not self.why(world)
 
     def why(self, world: World) -> str:
-        """What is not as it should be."""
+        """Return why the state is not healthy, or ""."""
         running, row = world.running(), self._row(world, "vm/vm")
         if row is None or len(running) != 1:
-            return f"{len(running)} copies run, the row says {row and row['owner_incarnation']}"
+            return f"running copies: {len(running)}; owner: {row and row['owner_incarnation']}"
         for key in list(world.store._kept):
             attempt = self._row(world, key) if key.startswith("attempt/") else None
             if attempt is not None and attempt["ended_at"] is None:
-                return f"attempt {attempt['id']} is {attempt['decision']} and not closed"
+                return f"attempt {attempt['id']} is {attempt['decision']} and has not ended"
         view = self._row(world, "view")
         assert view is not None
         members = {member["incarnation"] for member in view["members"]}
         alive = {m.core.incarnation for m in world.alive() if m.core is not None}
         if not view["held"] or members != alive:
-            return f"view {view['number']} has {sorted(members)}, alive are {sorted(alive)}"
+            return (
+                f"view {view['number']} has members {sorted(members)}; the running nodes are "
+                f"{sorted(alive)}"
+            )
         if any(guest.lacks_pages for m in world.alive() for guest in m.guests.there.values()):
             return "pages are missing"
         copies = sum(len(machine.guests.there) for machine in world.alive())
-        return "" if copies == 1 else f"{copies} workers are there"
+        return "" if copies == 1 else f"{copies} workers exist"
 
     def _is_still(self, world: World) -> bool:
-        """Nobody sleeps, starts, or waits for something late."""
+        """Return whether no process is frozen or about to start, and no message is delayed."""
         places: list[Machine | Seat] = [*world.machines.values(), *world.seats.values()]
         return not world.late and all(
             place.starts_at_s == float("inf")

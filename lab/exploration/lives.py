@@ -1,4 +1,4 @@
-"""Lives that begin and end in an exploration, and the links between agents and coordinators."""
+"""Starting and killing processes in an exploration, and their control links."""
 
 from typing import Any
 
@@ -21,6 +21,7 @@ from protocol.names import Incarnation
 
 
 def own_item(machine: Machine, kind: str, what: Any) -> Item:
+    """Return an item addressed to the machine's current incarnation."""
     assert machine.core is not None
     return Item(machine.node, machine.core.incarnation, kind, what)
 
@@ -35,7 +36,10 @@ def start(world: World, machine: Machine) -> None:
 
 
 def kill(world: World, machine: Machine, restart_s: float | None = RESTART_S) -> None:
-    """Nothing of the agent is left but its disk; None: it stays dead."""
+    """Kill the agent, keeping only its disk.
+
+    It restarts after `restart_s`, or never if that is None.
+    """
     hang_up(world, machine, told=False)
     core, machine.core = machine.core, None
     assert core is not None
@@ -47,7 +51,7 @@ def kill(world: World, machine: Machine, restart_s: float | None = RESTART_S) ->
 
 
 def _lose_peers(world: World, life: Incarnation) -> None:
-    """The other ends of its migrations hear that the connection broke."""
+    """Notify every migration on the remaining nodes that its connection broke."""
     for machine in world.alive():
         assert machine.core is not None
         for attempt in list(machine.core.attempts.sides):
@@ -69,7 +73,7 @@ def kill_leader(world: World, seat: Seat, restart_s: float | None = RESTART_S) -
 
 
 def dial(world: World, machine: Machine) -> None:
-    """Coordinators are tried in turn; one that is frozen still takes the connection."""
+    """Try the next coordinator in turn. A frozen one still accepts the connection."""
     assert machine.core is not None
     names = sorted(world.seats)
     name = names[machine.dials % len(names)]
@@ -84,19 +88,19 @@ def dial(world: World, machine: Machine) -> None:
 
 
 def hang_up(world: World, machine: Machine, told: bool = True) -> None:
-    """The agent's end closes; the coordinator hears of it behind what was sent before."""
+    """Close the agent's end. The coordinator sees the close after the messages already sent."""
     wire, machine.wire = machine.wire, None
     if wire is None:
         return
-    closed = lead_events.LinkClosed(wire.number, "the agent hung up")
+    closed = lead_events.LinkClosed(wire.number, "the agent disconnected")
     world.queue.append(Item(wire.leader, "", "fed", closed, on=wire.number, origin=machine.node))
     if told and machine.core is not None:
-        world.queue.append(own_item(machine, "fed", agent_events.LinkDown("hung up")))
+        world.queue.append(own_item(machine, "fed", agent_events.LinkDown("disconnected")))
         machine.dials_at_s = world.now + REDIAL_S
 
 
 def drop_wire(world: World, machine: Machine) -> None:
-    """The coordinator's end is gone; what was under way on the link is lost."""
+    """Drop the link from the coordinator's side. Messages in flight are lost."""
     assert machine.wire is not None
     number = machine.wire.number
     machine.wire = None
@@ -107,7 +111,7 @@ def drop_wire(world: World, machine: Machine) -> None:
 
 
 def break_link(world: World, number: int) -> None:
-    """Both ends hear of it; what was under way is lost."""
+    """Break a link and notify both ends. Messages in flight are lost."""
     for machine in world.machines.values():
         wire = machine.wire
         if wire is not None and wire.number == number:

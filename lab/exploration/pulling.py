@@ -1,4 +1,6 @@
-"""Post-copy in an exploration: one page is missing, and the source has it until it is gone."""
+"""A minimal post-copy model: one page is missing, and the source serves it as long as it is
+there.
+"""
 
 from typing import Any
 
@@ -26,11 +28,11 @@ from lab.exploration.world import Item, Machine, World
 from protocol.messages import MissingPages, RoundRecord
 from protocol.names import AttemptId
 
-GONE = "the other end is gone."
+GONE = "the peer is gone."
 
 
 def pull(world: World, machine: Machine, action: PullAction) -> None:
-    """What a core wants done; each answer is an arrival of its own."""
+    """Execute a post-copy action. Each result is queued as a separate item."""
 
     def fed(event: Any) -> None:
         world.queue.append(own_item(machine, "fed", event))
@@ -63,7 +65,7 @@ def pull(world: World, machine: Machine, action: PullAction) -> None:
 
 
 def pull_said(world: World, machine: Machine, item: Item) -> Any:
-    """Something came over the connection of a pull; the event that it is for the core, if any."""
+    """Handle an item on the post-copy connection. Return the event for the core, or None."""
     attempt = item.what
     if item.kind == "complete":
         return PullServed(attempt, RoundRecord(2, 1, 0, 4096, 0.0, 0))
@@ -88,15 +90,15 @@ def pull_said(world: World, machine: Machine, item: Item) -> Any:
 
 
 def _ask(world: World, machine: Machine, guest: Guest) -> None:
-    """For what is missing, once that is known."""
-    assert guest.attempt is not None, "only an attempt leaves pages behind"
+    """Request the missing page, once fetching has begun and the late pages have arrived."""
+    assert guest.attempt is not None, "pages can be missing only during an attempt"
     source = _other(world, machine, guest.attempt)
     if source is not None and guest.pulls and not guest.lacks_late:
         world.queue.append(_said(source, machine, "asked", guest.attempt))
 
 
 def broken(machine: Machine, attempt: AttemptId, reason: str, is_over: bool = False) -> Item:
-    """The connection of a pull has ended, if there was one."""
+    """Return the item that reports the end of the post-copy connection, if there was one."""
     return own_item(machine, "fed", PullBroke(attempt, reason, is_over, left_pages=1))
 
 

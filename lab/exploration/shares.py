@@ -1,4 +1,4 @@
-"""Shares one exploration among processes."""
+"""Distribute an exploration over several processes."""
 
 import functools
 import pickle
@@ -12,9 +12,10 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 from lab.exploration.deviations import Budget
 from lab.exploration.explorer import Explorer, Tally
 from lab.exploration.stories import STORIES, Story
+from protocol.units import plural
 
 SHARE = 20
-"""Executions that one process goes through before it takes more."""
+"""Branches per job."""
 
 
 def named(name: str) -> Story:
@@ -23,12 +24,15 @@ def named(name: str) -> Story:
 
 @functools.cache
 def _explorer(story: str, until_s: float) -> Explorer:
-    """One for all shares of a process: what one has met leads nowhere new in the next."""
+    """Return this process's explorer.
+
+    Jobs share it, so that they prune each other's visited states.
+    """
     return Explorer(named(story).is_open, lambda: time.monotonic() > until_s)
 
 
 def explore_share(story: str, begun: list[tuple[bytes, Budget]], until_s: float) -> Tally:
-    """One process's share of the executions that begin with one deviation."""
+    """Explore one batch of the branches that follow a first deviation."""
     explorer = _explorer(story, until_s)
     explorer.tally = Tally()
     for kept, left in begun:
@@ -39,13 +43,13 @@ def explore_share(story: str, begun: list[tuple[bytes, Budget]], until_s: float)
 def explore(
     story: Story, budget: Budget, until_s: float, processes: int, console: Console
 ) -> Tally:
-    """All executions within the budget, or as many as the time allows."""
+    """Explore all executions within the budget, or as many as possible before `until_s`."""
     explorer = Explorer(story.is_open, lambda: time.monotonic() > until_s)
     begun = explorer.first(story.begin(), budget)
     tally = explorer.tally
     shares = [begun[at :: -(-len(begun) // SHARE)] for at in range(-(-len(begun) // SHARE))]
     bar = Progress(
-        TextColumn(f"{story.name}, {budget.total} deviations"),
+        TextColumn(f"{story.name}, {plural(budget.total, 'deviation')}"),
         BarColumn(),
         MofNCompleteColumn(),
         TimeElapsedColumn(),

@@ -1,4 +1,4 @@
-"""Where an exploration begins, and for how long deviations may come."""
+"""The scenarios of `--story`: where an exploration starts, and how long faults are injected."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -13,12 +13,16 @@ from protocol.names import PAGE_BYTES, Fill, Hold, NodeName, Verify, VmName, VmS
 
 VM = VmName("vm")
 OPEN_MAX_S = 6 * TIMING.support_s
-"""Somebody who dies for good may keep a story from ever being told."""
+"""Limit on the fault window, because a permanent crash can keep a scenario from finishing."""
 
 
 @dataclass(frozen=True, slots=True)
 class Story:
-    """`first` makes the first state; deviations may come until `is_told`, or for `OPEN_MAX_S`."""
+    """A scenario.
+
+    `setup` builds the first state; faults are injected until `is_finished`, for at most
+    `FAULT_WINDOW_MAX_S`. `name` is the value of `--story`.
+    """
 
     name: str
     says: str
@@ -39,11 +43,13 @@ def _until(world: World, reached: Callable[[], bool]) -> None:
         if reached() and not world.queue:
             return
         step(world)
-    raise AssertionError("the story did not come so far")
+    raise AssertionError("the scenario did not reach its starting state")
 
 
 def formed() -> World:
-    """Three nodes, a coordinator, a view that holds, and a VM that runs on the first node."""
+    """Return three nodes and a coordinator with a committed view, and a VM running on the first
+    node.
+    """
     world = World()
     start_leader(world, world.seats["c1"])
     for machine in world.machines.values():
@@ -53,7 +59,7 @@ def formed() -> World:
     ask(world, FormCluster("explored", NODES, TIMING))
     _until(world, lambda: bool((world.store.get("view").value or {}).get("held")))
     spec = VmSpec(4 * PAGE_BYTES, Workload("wave"), Fill.RANDOM, 1)
-    until_s = world.now + 4 * TIMING.support_s  # votes that have just changed keep the views still
+    until_s = world.now + 4 * TIMING.support_s  # wait out the quiet period after a vote change
     _until(world, lambda: world.now >= until_s)
     ask(world, CreateVm(VM, spec, NODES[0], start=True))
     _until(world, lambda: bool(world.running()))
@@ -69,7 +75,7 @@ def handing_over() -> World:
 
 
 def running_ahead(verify: Verify = Verify.OFF) -> World:
-    """A migration whose guest goes on at the target before all of its pages are there."""
+    """Return the start of a post-copy migration."""
     world = formed()
     world.left_pages = 4
     ask(world, MigrateVm(VM, NODES[1], "post-copy:rounds=1", verify))
@@ -77,7 +83,9 @@ def running_ahead(verify: Verify = Verify.OFF) -> World:
 
 
 def switching() -> World:
-    """The guest stands still: the last pages, the storage, the consent and the commit follow."""
+    """Return a migration whose guest has just paused, before the last pages, storage handover and
+    commit.
+    """
     world = handing_over()
     while not any(guest.holds & Hold.ATTEMPT for guest in _guests(world, NODES[0])):
         step(world)
@@ -104,14 +112,14 @@ def _runs_again(world: World) -> bool:
 
 
 STORIES = (
-    Story("hand-over", "a live migration from its request to its end", handing_over, _is_closed),
-    Story("switch", "a live migration from the pause of its guest", switching, _is_closed),
-    Story("post-copy", "a live migration of which pages follow", running_ahead, _is_closed),
+    Story("hand-over", "a live migration from request to completion", handing_over, _is_closed),
+    Story("switch", "a live migration from the start of switchover", switching, _is_closed),
+    Story("post-copy", "a post-copy migration", running_ahead, _is_closed),
     Story(
         "verified-post-copy",
-        "a live migration of which pages follow, the others compared first",
+        "a post-copy migration that verifies the pages already sent",
         partial(running_ahead, Verify.FULL),
         _is_closed,
     ),
-    Story("view-change", "the owner of a VM dies for good", losing_the_owner, _runs_again),
+    Story("view-change", "the owner of a VM crashes permanently", losing_the_owner, _runs_again),
 )

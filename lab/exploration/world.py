@@ -1,9 +1,8 @@
-"""One state of a small cluster: the shipped cores, what is under way between them, and the time.
+"""One state of a small cluster: the real cores, the items in flight between them, and the time.
 
-Nothing takes time but waiting: what is under way arrives in the order in which it was sent, and
-the clock moves on only when nothing is. That is the one execution without deviations; what else
-could happen is a deviation from it (`deviations.py`). A state can be pickled, so it can be kept and
-gone on from in another way.
+Delivery takes no time. Items arrive in the order in which they were sent, and the clock advances
+only when none can be delivered. That defines the one fault-free execution; anything else is a
+deviation from it (`deviations.py`). A state can be pickled, which is how the search branches.
 """
 
 from collections.abc import Iterator
@@ -31,7 +30,10 @@ NODES = (NodeName("n1"), NodeName("n2"), NodeName("n3"))
 NETWORK = NetworkName("lan")
 TIMING = Timing(delay_s=2.0, threshold=2, drift_rate=0.0, grace_s=30.0)
 BEGINS_S = 1000.0
-"""All clocks say so at first and run alike: drift is what proofs and the simulation are for."""
+"""The initial reading of all clocks.
+
+They do not drift; the proofs and the simulation cover drift.
+"""
 
 REDIAL_S = 0.5
 RESTART_S = 0.5
@@ -39,7 +41,7 @@ RESTART_S = 0.5
 
 @dataclass(slots=True)
 class Wire:
-    """One control link: which life of which node, and which coordinator, it joins."""
+    """A control link between an agent incarnation and a coordinator."""
 
     node: NodeName
     life: Incarnation
@@ -49,7 +51,7 @@ class Wire:
 
 @dataclass(slots=True)
 class Machine:
-    """What of a node stays when its agent dies, and the agent while it lives."""
+    """A node: its persistent state, and its agent while that is running."""
 
     node: NodeName
     disk: NodeRecord = field(default_factory=NodeRecord)
@@ -65,7 +67,7 @@ class Machine:
 
 @dataclass(slots=True)
 class Seat:
-    """A place for a coordinator."""
+    """A coordinator, and its core while that is running."""
 
     name: str
     core: CoordinatorCore | None = None
@@ -75,7 +77,7 @@ class Seat:
 
 @dataclass(frozen=True, slots=True)
 class Item:
-    """Something under way to `to`; `on` is the link that it travels on, if it does."""
+    """A message or event in flight to `to`. `link` is the control link that carries it, or 0."""
 
     to: str
     life: str
@@ -87,14 +89,14 @@ class Item:
 
 @dataclass(slots=True)
 class Late:
-    """What was held up arrives at `at_s`, behind all that is under way then."""
+    """Delayed items, which join the end of the queue at `at_s`."""
 
     at_s: float
     items: tuple[Item, ...]
 
 
 class World:
-    """A state. Changed by `Acting` only, one event at a time."""
+    """The complete state. `execution.step` advances it by one event."""
 
     def __init__(self) -> None:
         self.now = BEGINS_S
@@ -106,25 +108,25 @@ class World:
         self.links = 0
         self.requests = 0
         self.began_s = BEGINS_S
-        """When the story began."""
+        """When the scenario began."""
 
         self.left_pages = 0
-        """What a guest has written again by the end of each round, and travels a page a second."""
+        """Pages that are dirty at the end of each round. Throughput is one page per second."""
 
         self.none_since_s = BEGINS_S
-        """Since when no copy of the VM runs."""
+        """When a copy of the VM was last seen running."""
 
         self.held_seen = 0
-        """The newest view that was seen to hold."""
+        """The number of the latest committed view that was checked."""
 
         self.trail: list[str] = []
-        """The deviations so far: how to get here again."""
+        """The deviations so far, which reproduce this state."""
 
     def alive(self) -> Iterator[Machine]:
         return (machine for machine in self.machines.values() if machine.core is not None)
 
     def running(self) -> list[str]:
-        """The lives on which a copy of the VM runs at this moment."""
+        """Return the incarnations on which a copy of the VM is running."""
         return [
             machine.core.incarnation
             for machine in self.alive()

@@ -1,5 +1,6 @@
 """Every execution with few deviations; `python -m lab.exploration` goes further."""
 
+import gc
 import pickle
 from dataclasses import replace
 
@@ -9,7 +10,7 @@ from agent.vm import holds
 from lab.exploration import acting, guests
 from lab.exploration.deviations import Budget, apply, deviations
 from lab.exploration.explorer import Explorer
-from lab.exploration.fingerprint import fingerprint
+from lab.exploration.fingerprint import LEFT_OUT, ONLY_EQUAL, fingerprint
 from lab.exploration.stories import STORIES, formed
 from lab.exploration.world import World
 
@@ -63,6 +64,29 @@ def test_a_calm_cluster_comes_back_to_states_that_it_has_been_in(calm):
         if not world.queue:
             seen.add(fingerprint(world))
     assert len(seen) == before
+
+
+def _attribute_names(world):
+    """Return the attribute names of all objects that are reachable from a state."""
+    names, visited, pending = set(), set(), [world]
+    while pending:
+        value = pending.pop()
+        if id(value) in visited or callable(value):
+            continue
+        visited.add(id(value))
+        names.update(getattr(value, "__dict__", ()), getattr(value, "__slots__", ()))
+        pending += gc.get_referents(value)
+    return names
+
+
+def test_fingerprint_tables_name_existing_attributes():
+    """A renamed attribute would otherwise silently keep equal states from being merged."""
+    world = STORIES[0].begin()
+    names = set(world.store.get("view").value)
+    for _ in range(150):
+        acting.step(world)
+        names |= _attribute_names(world)
+    assert {*LEFT_OUT, *ONLY_EQUAL} - names == set()
 
 
 def test_each_deviation_leads_to_another_state(calm):
