@@ -1,4 +1,4 @@
-"""A server's certificate, and the authority that vouches for it."""
+"""A self-signed TLS certificate for test servers."""
 
 import ssl
 import subprocess
@@ -8,7 +8,7 @@ from agent.migration.stream.io.tls_certificate import MAKE
 
 
 def vouched_for(folder: Path) -> tuple[Path, ssl.SSLContext]:
-    """The file of the authority, and what a server on 127.0.0.1 shows."""
+    """Return the file to trust as CA, and a TLS context for a server on 127.0.0.1."""
     both = folder / "both.pem"
     made = subprocess.run([*MAKE, "-addext", "subjectAltName=IP:127.0.0.1"], capture_output=True)
     both.write_bytes(made.stdout)

@@ -1,5 +1,6 @@
-"""Directed stories for a simulated cluster, each on the edge of one rule. They raise `Violation` if
-it is broken.
+"""Directed scenarios for a simulated cluster.
+
+Each depends on one safety rule and raises `Violation` if that rule is broken.
 """
 
 from typing import Any
@@ -35,7 +36,7 @@ SPEC = wave_vm(10)
 def lab(
     nodes: int = 3, vms: int = 1, spares: int = 0, timing: Timing = Timing(2.0, 3)
 ) -> SimCluster:
-    """A calm lab whose node1 has a running VM, or two."""
+    """Return a healthy cluster with `vms` running VMs on node1."""
     names = tuple(f"node{number}" for number in range(1, nodes + spares + 1))
     cluster = SimCluster(7, Setting(nodes=names[:nodes], spares=names[nodes:], timing=timing))
     cluster.start()
@@ -77,7 +78,7 @@ def migration_to_an_older_processor() -> SimCluster:
 
 
 def slowed_and_cancelled() -> SimCluster:
-    """A guest that is faster than its wire loses time, and then somebody thinks again."""
+    """Cancel a migration once its guest, which writes faster than the link, has been throttled."""
     cluster = SimCluster(7, Setting())
     cluster.start()
     cluster.ask(CreateVm(VM, wave_vm(60, pages=64), ONE, start=True))
@@ -101,11 +102,11 @@ def two_migrations_of_one_node() -> SimCluster:
 
 
 def stale_start() -> SimCluster:
-    """A leader that is confused orders a start under an epoch that is over."""
+    """A confused leader orders a start at a stale epoch."""
     cluster = lab()
     epoch = Epoch(cluster.checker.vms[VM]["epoch"])
     move(cluster)
-    cluster.run(15.5)  # between two pings: a report would have it stopped at once
+    cluster.run(15.5)  # between two pings; a status report would get it stopped at once
     agent = cluster.machines[ONE].agent
     assert agent is not None
     home = ClusterId(str(agent.core.record.cluster))
@@ -117,8 +118,9 @@ def stale_start() -> SimCluster:
 
 
 def late_answers() -> SimCluster:
-    """Answers take five seconds; then the node is not heard any more, and what was answered still
-    arrives.
+    """Heartbeat replies take five seconds.
+
+    Then the node's outbound traffic is dropped while earlier replies still arrive.
     """
     cluster = lab()
     late: set[int] = set()
@@ -131,7 +133,7 @@ def late_answers() -> SimCluster:
         cluster.world.after(5.0, cluster.net._arrive, network, sender, receiver, message)
         return True
 
-    kept: list[HeartbeatAnswer] = []  # so that no id is used twice
+    kept: list[HeartbeatAnswer] = []  # keeps the messages alive, so that their ids stay unique
     cluster.net.drops = delay
     cluster.run(20.0)
     cuts = [drop_outbound(cluster, ONE), cut_from_coordinators(cluster, ONE)]
@@ -157,8 +159,8 @@ def owner_cut_off() -> SimCluster:
 
 
 def _leans_on_node2(cluster: SimCluster) -> list[Any]:
-    """Node1 hears and is heard by node2 alone: its lease rests on one promise, and no regroup has
-    come to its end yet.
+    """Leave node1 connected to node2 alone, and run until its lease depends on that one grant but
+    no regroup has finished.
     """
     cuts = [cut_from_coordinators(cluster, ONE), cut_between(cluster, ONE, THREE)]
     for cut in cuts:
@@ -168,21 +170,19 @@ def _leans_on_node2(cluster: SimCluster) -> list[Any]:
 
 
 def promiser_restarts() -> SimCluster:
-    """The only peer that supports node1 is killed and back in no time, and cannot hear node1 any
-    more.
-    """
+    """The only peer that grants node1's lease restarts at once, cut off from node1."""
     return _promiser_comes_back(loses_state=False)
 
 
 def promiser_loses_its_state() -> SimCluster:
-    """The same, and the peer comes back as if it had never belonged to a cluster."""
+    """Like `grantor_restarts`, but the peer also loses its state."""
     return _promiser_comes_back(loses_state=True)
 
 
 def _promiser_comes_back(loses_state: bool) -> SimCluster:
     cluster = lab()
     cuts = _leans_on_node2(cluster)
-    # What node3 has promised node2 must be older than what node2 has promised node1.
+    # The grant from node3 to node2 must be older than the grant from node2 to node1.
     cluster.net.drops = lambda _, sender, receiver, message: (
         (sender, receiver) == (TWO, THREE) and isinstance(message, Heartbeat)
     )
@@ -203,8 +203,8 @@ def _promiser_comes_back(loses_state: bool) -> SimCluster:
 
 
 def promiser_loses_the_route() -> SimCluster:
-    """Node2's heartbeats to node1 get lost and its answers do not: it supports whom it counts as
-    down.
+    """Node2's heartbeats to node1 are lost but its replies are not, so it grants leases to a node
+    that it considers down.
     """
     cluster = lab()
     cuts = _leans_on_node2(cluster)
@@ -220,7 +220,7 @@ def promiser_loses_the_route() -> SimCluster:
 
 
 def commit_gets_lost() -> SimCluster:
-    """For six seconds no commit gets to the store, and nobody knows."""
+    """For the first ten seconds of a migration, commits are lost on the way to the store."""
     cluster = lab()
     until_s = cluster.world.now + 10.0
 
@@ -236,7 +236,9 @@ def commit_gets_lost() -> SimCluster:
 
 
 def old_leader_wakes() -> SimCluster:
-    """A leader is stopped with a wish on its desk; another leads; it wakes up and writes."""
+    """A leader is frozen with a request pending, another takes over, and the old one resumes and
+    writes.
+    """
     cluster = lab()
     old = cluster.coordinators["c1"]
     old.freeze()
@@ -251,8 +253,8 @@ def old_leader_wakes() -> SimCluster:
 
 
 def target_leaves_while_the_consent_travels() -> SimCluster:
-    """The target dies after the consent was said; it is heard just when the view without the target
-    holds.
+    """The target dies after the source has sent its commit request, which arrives just as the view
+    without the target is committed.
     """
     cluster = lab(nodes=5)
     cut = cut_from_coordinators(cluster, ONE)
@@ -279,13 +281,15 @@ def target_leaves_while_the_consent_travels() -> SimCluster:
     cluster.machines[TWO].start()
     cluster.run(20.0)
     all_is_well(cluster)
-    assert windows, "no view came to hold: the story did not happen"
+    assert windows, "the scenario did not happen: no view was committed"
     return cluster
 
 
 def two_nodes_join_and_a_promiser_dies() -> SimCluster:
-    """Node1 is heard by node2 alone. Two nodes join, one right after the other, and node2 dies:
-    the three others are a quorum of the new votes, and none of them has promised node1 anything.
+    """Node1 is connected to node2 alone.
+
+    Two nodes join in quick succession and node2 dies. The other three are a quorum of the new
+    votes, and none of them has granted node1 a lease.
     """
     cluster = lab(spares=2)
     cuts = _leans_on_node2(cluster)
@@ -301,7 +305,7 @@ def two_nodes_join_and_a_promiser_dies() -> SimCluster:
         if spares := cluster.unjoined():
             cluster.ask(JoinNode(spares[0]), joined)
         cluster.run(0.05)
-    assert not cluster.unjoined(), "nobody joined: the story did not happen"
+    assert not cluster.unjoined(), "the scenario did not happen: a spare node did not join"
     for cut in cuts:
         cut.end()
     cluster.machines[TWO].start()
@@ -311,7 +315,7 @@ def two_nodes_join_and_a_promiser_dies() -> SimCluster:
 
 
 def restarted_while_it_is_buried() -> SimCluster:
-    """A worker dies, and its VM is stopped and started again before its memory is given back."""
+    """A worker crashes, and its VM is stopped and started before its memory is released."""
     cluster = lab()
     for _ in range(40):
         owner = cluster.machines[NodeName(cluster.checker.vms[VM]["owner"])].agent
@@ -326,7 +330,7 @@ def restarted_while_it_is_buried() -> SimCluster:
 
 
 def stopped_while_it_is_forked() -> SimCluster:
-    """Somebody starts a VM and changes their mind before its worker is there."""
+    """A VM is stopped right after its start, before its worker exists."""
     cluster = lab()
     cluster.ask(requests.StopVm(VM))
     cluster.run(5.0)
@@ -340,8 +344,9 @@ def stopped_while_it_is_forked() -> SimCluster:
 
 
 def clocks_are_turned_down() -> SimCluster:
-    """Node2 has promised something for thirty seconds when promises become shorter; then it
-    and node3 are killed and come back.
+    """Leases are shortened while node2 has a 30 s grant outstanding.
+
+    Then node2, node3 and the coordinator restart.
     """
     cluster = lab(timing=Timing(2.0, 15, grace_s=200.0))
     cuts = _leans_on_node2(cluster)

@@ -1,4 +1,4 @@
-"""An etcd for tests: real processes on free ports, ended with the context."""
+"""An etcd cluster for tests: real processes on free ports, killed when the context exits."""
 
 import contextlib
 import subprocess
@@ -13,7 +13,7 @@ PATIENCE_S = 30.0
 
 
 class Etcd:
-    """Members that run, by number from 0."""
+    """The running members, indexed from 0."""
 
     def __init__(self, folder: Path, count: int) -> None:
         self.folder = folder

@@ -1,9 +1,10 @@
-"""Looks for a story that shows a mutant: scenarios, cells of the matrix, seeds, seeds of shared
-storage and of rare orders, in turn, as somebody would who does not know what is broken.
+"""Search for a run that detects each mutant, without knowing what is broken.
 
-    python -m tests.hunting             all mutants, a row of the table in
-    docs/concepts/simulation.md each
-    python -m tests.hunting NAME...     those alone
+It alternates between scenarios, matrix cells, and plain, storage and rare seeds, and prints one
+Markdown table row per mutant for docs/concepts/simulation.md.
+
+    python -m tests.hunting             all mutants
+    python -m tests.hunting NAME...     only these
 """
 
 import random
@@ -28,7 +29,7 @@ SEARCH_MAX_S = 60.0
 
 @dataclass(frozen=True, slots=True)
 class Story:
-    """`play` says what is wrong; nothing if all is well."""
+    """One run to try. `run` returns a failure message, or ""."""
 
     kind: str
     name: str
@@ -37,7 +38,9 @@ class Story:
 
 @dataclass(frozen=True, slots=True)
 class Catch:
-    """The story that showed a mutant, after how many and how long, and what it said."""
+    """The case that detected a mutant, the number of cases and CPU time that took, and its
+    message.
+    """
 
     story: Story
     stories: int
@@ -49,7 +52,7 @@ def scenario(name: str) -> Story:
     def play() -> str:
         try:
             judged = simulated(SCENARIOS / name).played.judged
-        except AssertionError as objection:  # of the product itself: this cannot happen
+        except AssertionError as objection:  # an assertion in the product itself
             return str(objection).splitlines()[0]
         return "; ".join(one.found for one in judged if one.verdict is Verdict.FAIL)
 
@@ -73,11 +76,14 @@ def storage_seed(number: int) -> Story:
 
 
 def rare_seed(number: int) -> Story:
-    return Story("rare order", f"seed {number}", lambda: rare_seeds.play(number).trouble)
+    return Story("rare sequence", f"seed {number}", lambda: rare_seeds.play(number).trouble)
 
 
 def stories() -> Iterator[Story]:
-    """Of each kind in turn; whoever hunts knows no order that would be better than chance."""
+    """Yield cases of each kind in turn.
+
+    Scenarios and cells are shuffled, so the order has no bias.
+    """
     draw = random.Random(1)
     names = sorted(folder.name for folder in SCENARIOS.iterdir())
     cells = list(CELLS)
@@ -93,7 +99,7 @@ def stories() -> Iterator[Story]:
 
 
 def hunt(mutant: Mutant, within_s: float = SEARCH_MAX_S) -> Catch | None:
-    """The first story that shows it, within a minute of this processor."""
+    """Return the first case that detects `mutant`, or None after `within_s` seconds of CPU time."""
     began = time.process_time()
     with mutant():
         for number, story in enumerate(stories(), start=1):
@@ -108,13 +114,13 @@ def hunt(mutant: Mutant, within_s: float = SEARCH_MAX_S) -> Catch | None:
 
 
 def all_mutants() -> dict[str, Mutant]:
-    """By name, in the order of their file; parts of others are not among them."""
+    """Return the mutants by name, in source order, without helpers and partial mutants."""
     made = vars(mutants).items()
     own = {name: one for name, one in made if getattr(one, "__module__", "") == mutants.__name__}
-    return {name: one for name, one in own.items() if name not in NO_MUTANTS}
+    return {name: one for name, one in own.items() if one not in NO_MUTANTS}
 
 
-NO_MUTANTS = ("instead", "decide_an_abort_by_a_read", "tell_what_was_read")
+NO_MUTANTS = (mutants.instead, mutants.decide_an_abort_by_a_read, mutants.tell_what_was_read)
 
 
 def main(names: list[str]) -> None:
@@ -122,7 +128,7 @@ def main(names: list[str]) -> None:
     for name in names or known:
         found = hunt(known[name])
         if found is None:
-            print(f"| {name} | nothing | | {SEARCH_MAX_S:.0f} s |", flush=True)
+            print(f"| {name} | not detected | | {SEARCH_MAX_S:.0f} s |", flush=True)
         else:
             where = f"{found.story.kind}: {found.story.name}"
             print(f"| {name} | {where} | {found.stories} | {found.took_s:.1f} s |", flush=True)

@@ -1,4 +1,7 @@
-"""One rule broken at a time, for as long as a `with` block lasts. Each must turn a scenario red."""
+"""Mutants: context managers that each break one safety rule.
+
+A scenario must detect each of them.
+"""
 
 import contextlib
 from collections.abc import Callable, Iterator
@@ -11,7 +14,7 @@ from agent.membership import views as agent_views
 from agent.migration import source
 from agent.migration.context import LeaderHeard
 from agent.migration.source_states import Deciding
-from agent.vm import holds, registry
+from agent.vm import registry
 from agent.witness import voter as witness
 from coordinator.groups import processors
 from coordinator.membership import views
@@ -24,6 +27,7 @@ from coordinator.store.interface import Indefinite
 from coordinator.store.rows import VIEW
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import TxnWriter, WriteSet
+from lab.simulation import guest as simguest
 from lab.simulation import migration as simmigration
 from lab.simulation import vms as simvms
 from protocol.messages import Decided
@@ -33,7 +37,7 @@ from san import logical_unit
 
 @contextlib.contextmanager
 def instead(owner: Any, name: str, make: Callable[[Any], Any]) -> Iterator[None]:
-    """`owner.name` is what `make` makes of it."""
+    """Replace `owner.name` by `make(original)` for the duration of the context."""
     original = getattr(owner, name)
     setattr(owner, name, make(original))
     try:
@@ -43,7 +47,7 @@ def instead(owner: Any, name: str, make: Callable[[Any], Any]) -> Iterator[None]
 
 
 def drop_a_dirty_page() -> contextlib.AbstractContextManager[None]:
-    """The tracker forgets one page of each scan: not the registers, which would be seen at once."""
+    """Each dirty scan misses one page, but never the registers, which would be noticed at once."""
 
     def broken(protect: Any) -> Any:
         def forgetful(worker: Any) -> int:
@@ -57,7 +61,7 @@ def drop_a_dirty_page() -> contextlib.AbstractContextManager[None]:
 
 
 def copy_before_protecting() -> contextlib.AbstractContextManager[None]:
-    """What was written while a round travelled counts as sent."""
+    """Pages written during a round count as sent."""
 
     def broken(go_on: Any) -> Any:
         def late(self: Any, number: int, todo: Any, done: int, began: float, verify: Any) -> None:
@@ -72,7 +76,7 @@ def copy_before_protecting() -> contextlib.AbstractContextManager[None]:
 
 
 def skip_the_epoch_check() -> contextlib.AbstractContextManager[None]:
-    """An agent starts whatever it is told to start, also under an epoch that is over."""
+    """An agent obeys any start order, even at a stale epoch."""
 
     def broken(start: Any) -> Any:
         def credulous(self: Any, vm: Any, *rest: Any) -> Any:
@@ -85,7 +89,7 @@ def skip_the_epoch_check() -> contextlib.AbstractContextManager[None]:
 
 
 def resume_the_source_after_the_commit() -> contextlib.AbstractContextManager[None]:
-    """The source takes every decision for an abort."""
+    """The source treats every decision as an abort."""
 
     def broken(step: Any) -> Any:
         def deaf(state: Any, event: Any, *rest: Any) -> Any:
@@ -99,12 +103,12 @@ def resume_the_source_after_the_commit() -> contextlib.AbstractContextManager[No
 
 
 def keep_the_throttle() -> contextlib.AbstractContextManager[None]:
-    """Who ends an attempt forgets that its guest was slowed."""
+    """The guest stays throttled after its attempt ends."""
     return instead(source, "unthrottled", lambda _: lambda state, order: ())
 
 
 def count_the_lease_from_the_answer() -> contextlib.AbstractContextManager[None]:
-    """Support counts from when the answer came in, not from when the heartbeat was sent."""
+    """A lease counts from when the reply arrived, not from when the heartbeat was sent."""
 
     def broken(hear_answer: Any) -> Any:
         def generous(self: Any, network: Any, answer: Any, now: float) -> bool:
@@ -119,12 +123,12 @@ def count_the_lease_from_the_answer() -> contextlib.AbstractContextManager[None]
 
 
 def let_a_worker_outlive_its_lease() -> contextlib.AbstractContextManager[None]:
-    """The worker looks at its holds only."""
-    return instead(holds, "may_run", lambda _: lambda held, _end_s, _now_s: not held)
+    """The worker checks its pause reasons but not its lease."""
+    return instead(simguest, "may_run", lambda _: lambda held, _end_s, _now_s: not held)
 
 
 def let_a_restarted_peer_support_at_once() -> contextlib.AbstractContextManager[None]:
-    """A new incarnation forgets that the one before it has promised something."""
+    """A new incarnation does not wait for the lease grants of the previous one to expire."""
 
     def broken(init: Any) -> Any:
         def forgetful(self: Any, *args: Any) -> None:
@@ -137,7 +141,7 @@ def let_a_restarted_peer_support_at_once() -> contextlib.AbstractContextManager[
 
 
 def take_a_lost_state_for_a_first_life() -> contextlib.AbstractContextManager[None]:
-    """A node that knows of no cluster believes that it has never promised anything."""
+    """A node without a cluster record assumes that it has never granted a lease."""
 
     def broken(propose: Any) -> Any:
         def trusting(self: Any, term: Any, view: Any, promises: Any, brand_new: bool) -> Any:
@@ -151,12 +155,14 @@ def take_a_lost_state_for_a_first_life() -> contextlib.AbstractContextManager[No
 
 
 def acknowledge_a_view_before_promises_ran_out() -> contextlib.AbstractContextManager[None]:
-    """Promises to those who are left out are not waited for."""
+    """A node acknowledges a view without waiting for its grants to excluded nodes to expire."""
     return instead(heartbeat.Promises, "ran_out_at", lambda _: lambda self, keep: float("-inf"))
 
 
 def decide_an_abort_by_a_read() -> contextlib.AbstractContextManager[None]:
-    """An indefinite commit that a read does not show is taken for one that never happens."""
+    """First half of `abort_by_a_read`: a commit with an indefinite result is assumed to have
+    failed.
+    """
 
     def broken(answered: Any) -> Any:
         def hasty(self: Any, work: Any, result: Any, scene: Any) -> Any:
@@ -177,7 +183,7 @@ def decide_an_abort_by_a_read() -> contextlib.AbstractContextManager[None]:
 
 
 def tell_what_was_read() -> contextlib.AbstractContextManager[None]:
-    """The other half: both ends are told of the abort that was only believed."""
+    """Second half of `abort_by_a_read`: both ends are notified of the assumed abort."""
 
     def broken(tick: Any) -> Any:
         def hasty(self: Any) -> None:
@@ -200,7 +206,7 @@ def abort_by_a_read() -> Iterator[None]:
 
 
 def skip_the_term_guard() -> contextlib.AbstractContextManager[None]:
-    """The store compares rows and forgets to compare the term."""
+    """The store compares rows but not the term."""
 
     def broken(refusal: Any) -> Any:
         return lambda txn, term, rows: refusal(replace(txn, term=term or 1), term or 1, rows)
@@ -209,7 +215,7 @@ def skip_the_term_guard() -> contextlib.AbstractContextManager[None]:
 
 
 def commit_without_comparing_the_view() -> contextlib.AbstractContextManager[None]:
-    """The commit does not ask whether the target's life is still in the view."""
+    """The commit does not check that the target's incarnation is still in the view."""
 
     def broken(draft: Any) -> Any:
         def blind(self: Any, scene: Any) -> Any:
@@ -225,25 +231,25 @@ def commit_without_comparing_the_view() -> contextlib.AbstractContextManager[Non
 
 
 def admit_two_migrations() -> contextlib.AbstractContextManager[None]:
-    """A node takes part in as many migrations as it is asked to."""
+    """The limit on concurrent migrations per node is ignored."""
     from coordinator.migration import options
 
     return instead(options, "places", lambda _: lambda book: 99)
 
 
 def forget_processors() -> contextlib.AbstractContextManager[None]:
-    """Every running guest counts as one that can go on everywhere."""
+    """Processor compatibility is not checked for running guests."""
     return instead(processors, "can_go_on", lambda _: lambda given, host: True)
 
 
 def decide_on_after_changed_votes() -> contextlib.AbstractContextManager[None]:
-    """The next view does not wait until leases by the votes before have ended."""
+    """The next view does not wait for leases under the previous vote configuration to expire."""
     calm = property(lambda scene: 0.0, lambda scene, until: None)
     return instead(CoreState, "calm_until", lambda _: calm)
 
 
 def tell_of_a_death_after_the_end() -> contextlib.AbstractContextManager[None]:
-    """That a worker died is also told of a VM that was destroyed meanwhile."""
+    """A worker's crash is reported even if its VM was destroyed meanwhile."""
 
     def broken(ended: Any) -> Any:
         def talkative(self: Any, vm: Any, word: Any) -> None:
@@ -256,7 +262,7 @@ def tell_of_a_death_after_the_end() -> contextlib.AbstractContextManager[None]:
 
 
 def leave_a_fork_to_itself() -> contextlib.AbstractContextManager[None]:
-    """A VM whose worker is not there yet is called gone at once."""
+    """A VM is reported as destroyed while its worker is still being forked."""
 
     def broken(end: Any) -> Any:
         def hasty(self: Any, vm: Any, word: Any) -> None:
@@ -272,7 +278,7 @@ def leave_a_fork_to_itself() -> contextlib.AbstractContextManager[None]:
 
 
 def take_a_witness_at_once() -> contextlib.AbstractContextManager[None]:
-    """Who contends for the witness does not wait for the promises of its last holder."""
+    """A node takes the witness without waiting for the previous holder's grants to expire."""
 
     def broken(take_s: Any) -> Any:
         def hasty(self: Any) -> float:
@@ -286,7 +292,7 @@ def take_a_witness_at_once() -> contextlib.AbstractContextManager[None]:
 
 @contextlib.contextmanager
 def forget_what_the_witness_remembers() -> Iterator[None]:
-    """Its holder carries the vote in any view, also in one older than the witness knows."""
+    """The holder casts the witness's vote in any view, even one older than the witness's record."""
 
     def counts(view: Any, record: Any) -> bool:
         return view is not None and view.votes.witness_votes > 0
@@ -299,7 +305,7 @@ def forget_what_the_witness_remembers() -> Iterator[None]:
 
 
 def count_the_witness_twice() -> contextlib.AbstractContextManager[None]:
-    """The coordinator counts it with its holder, and once more for itself."""
+    """The coordinator counts the witness's vote twice."""
 
     def broken(votes_of: Any) -> Any:
         def generous(config: Any, nodes: Any, witness: bool = False) -> int:
@@ -312,12 +318,12 @@ def count_the_witness_twice() -> contextlib.AbstractContextManager[None]:
 
 
 def ask_the_new_votes_only() -> contextlib.AbstractContextManager[None]:
-    """A view that changes the votes holds with a quorum of the new ones."""
+    """A view that changes the votes is committed with a quorum of the new configuration only."""
     return instead(views, "vote_configs", lambda of: lambda scene: of(scene)[:1])
 
 
 def forget_longer_promises() -> contextlib.AbstractContextManager[None]:
-    """A node whose clocks were turned down forgets that it promised for longer before."""
+    """After leases are shortened, a node forgets its longer outstanding grants."""
 
     def broken(retimed: Any) -> Any:
         return lambda self, record, timing, now: replace(record, timing=timing, outlast_s=0.0)
@@ -326,12 +332,12 @@ def forget_longer_promises() -> contextlib.AbstractContextManager[None]:
 
 
 def keep_guests_without_quorum_for_good() -> contextlib.AbstractContextManager[None]:
-    """The grace time never ends."""
+    """The grace period never expires."""
     return instead(agent_core.AgentCore, "_off_s", lambda _: lambda self: float("inf"))
 
 
 def take_half_for_a_quorum() -> contextlib.AbstractContextManager[None]:
-    """Half of all votes count as more than half."""
+    """Exactly half of the votes count as a quorum."""
 
     def half(votes: VoteConfig) -> int:
         return max(1, (sum(weight for _, weight in votes.votes) + votes.witness_votes) // 2)
@@ -340,7 +346,9 @@ def take_half_for_a_quorum() -> contextlib.AbstractContextManager[None]:
 
 
 def consent_before_the_target_has_it() -> contextlib.AbstractContextManager[None]:
-    """The source gives its guest away as soon as it has sent all, whoever has received it."""
+    """The source requests the commit once it has sent everything, without waiting for the
+    target.
+    """
 
     def broken(last_pages_sent: Any) -> Any:
         def hasty(state: Any, sent: Any, order: Any, here: Any) -> Any:
@@ -356,12 +364,12 @@ def consent_before_the_target_has_it() -> contextlib.AbstractContextManager[None
 
 
 def guess_what_was_decided() -> contextlib.AbstractContextManager[None]:
-    """A source whose coordinator is replaced takes its guest back, though it has consented."""
+    """After a leader change the source resumes its guest, although it has requested the commit."""
 
     def broken(step: Any) -> Any:
         def impatient(state: Any, event: Any, order: Any, here: Any, now: float) -> Any:
             if isinstance(state, Deciding) and isinstance(event, LeaderHeard):
-                return source._give_up(state, "Nobody has answered.", order, here)  # type: ignore[arg-type]
+                return source._give_up(state, "No decision arrived.", order, here)  # type: ignore[arg-type]
             return step(state, event, order, here, now)
 
         return impatient
@@ -370,7 +378,7 @@ def guess_what_was_decided() -> contextlib.AbstractContextManager[None]:
 
 
 def answer_before_it_is_safe() -> contextlib.AbstractContextManager[None]:
-    """A disk says that a block is written when it is only in its cache."""
+    """A disk acknowledges a forced write while it is only in the cache."""
 
     def broken(write: Any) -> Any:
         return lambda lba, blocks, buffers, _fua, key: write(lba, blocks, buffers, False, key)
@@ -379,5 +387,5 @@ def answer_before_it_is_safe() -> contextlib.AbstractContextManager[None]:
 
 
 def give_a_disk_away_without_a_fence() -> contextlib.AbstractContextManager[None]:
-    """The keys of lives that left stay on their disks."""
+    """The keys of departed incarnations stay registered on the disks."""
     return instead(fencing, "departed", lambda _: lambda scene, row: [])

@@ -1,4 +1,4 @@
-"""The checks of conftest.py, run on tests that break them."""
+"""Run the checks of conftest.py on tests that violate them."""
 
 import re
 import subprocess
@@ -49,7 +49,10 @@ async def test_fails_with_a_story(story, tmp_path):
 
 
 def outcomes(folder: Path, *words: str) -> tuple[set[tuple[str, str]], str]:
-    """Run pytest with our conftest on `folder`; say what became of each test, and the report."""
+    """Run pytest with our conftest on `folder`.
+
+    Return the (outcome, test name) pairs and the report.
+    """
     (folder / "conftest.py").write_text((ROOT / "tests/conftest.py").read_text())
     pytest_here = [sys.executable, "-m", "pytest", "-c", str(ROOT / "pyproject.toml")]
     quiet = ["-p", "no:cacheprovider", "-p", "no:hypothesispytest", "-rA"]

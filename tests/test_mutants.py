@@ -1,4 +1,4 @@
-"""Rules broken on purpose: each mutant turns its story red, and the story is green without it."""
+"""Mutation tests: each scenario must fail with its mutant and pass without it."""
 
 from collections.abc import Callable
 from contextlib import AbstractContextManager
@@ -79,4 +79,4 @@ def test_the_matrix_shows_a_source_that_guesses_what_was_decided() -> None:
 
     assert not story.play()
     with mutants.guess_what_was_decided():
-        assert "has consented" in story.play()
+        assert "has requested the commit" in story.play()

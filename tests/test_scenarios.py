@@ -1,6 +1,4 @@
-"""Each folder of tests/scenarios is a story that promises one thing, and the log that must come of
-it.
-"""
+"""Run each script in tests/scenarios and compare its log with log.expect."""
 
 import os
 from pathlib import Path
@@ -15,7 +13,7 @@ LINES_MAX = 40
 
 @pytest.mark.parametrize("folder", FOLDERS, ids=lambda folder: folder.name)
 def test_the_scenario_ends_as_it_promises(folder: Path) -> None:
-    """With UPDATE=1 the log is written anew, for somebody to read before it is believed."""
+    """With UPDATE=1, rewrite log.expect. Review the diff before committing it."""
     played = simulated(folder).played
     log = played.log
     expected = folder / "log.expect"

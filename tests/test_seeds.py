@@ -1,5 +1,5 @@
-"""Five hundred seeds of chaos: every promise is kept after every event, all is well again in the
-end, and every fault has met every step of a migration.
+"""Run 500 short and 10 long seeds: invariants hold after every event, the cluster recovers, and the
+faults cover the steps of a migration.
 """
 
 import os
@@ -19,11 +19,11 @@ from lab.simulation.runners.seeds import play
 print(play(int(sys.argv[1])).fingerprint)
 """
 SEEDS = range(LONG_LIVES, LONG_LIVES + 500)
-"""Short lives; `make sim` plays the long ones, too."""
+"""Short runs; `make sim` also runs all the long ones."""
 
 LONG_SEEDS = range(10)
 EMPTY_MAX = 4
-"""How many cells of the table chance may leave empty: some steps are over in milliseconds."""
+"""Coverage cells that may stay empty by chance: some steps last only milliseconds."""
 
 
 def story_of(report: Report) -> str:
@@ -47,7 +47,7 @@ def test_no_seed_breaks_a_promise(reports: list[Report]) -> None:
 @pytest.mark.slow
 def test_every_seed_was_hurt_enough_to_prove_something(reports: list[Report]) -> None:
     vague = [
-        f"seed {report.seed}: {report.faults} faults, {report.past_pause} past S8"
+        f"seed {report.seed}: {report.faults} faults, {report.past_pause} switchovers"
         for report in reports
         if not report.is_conclusive
     ]
@@ -64,7 +64,7 @@ def test_every_fault_took_effect_at_every_step_of_a_migration(reports: list[Repo
 
 
 def fingerprint(seed: int, hash_seed: str) -> str:
-    """The log of a seed in a process of its own, as a hash."""
+    """Return the hash of a seed's log, computed in a new process."""
     told = subprocess.run(
         [sys.executable, "-c", PRINT_FINGERPRINT, str(seed)],
         cwd=ROOT,

@@ -1,5 +1,6 @@
-"""Directed stories about votes and the witness, each on the edge of one rule. They raise
-`Violation` if it is broken.
+"""Directed scenarios for votes and the witness.
+
+Each depends on one safety rule and raises `Violation` if that rule is broken.
 """
 
 from coordinator import requests
@@ -15,7 +16,7 @@ from tests.drills import ONE, SPEC, THREE, TWO, VM, all_is_well
 
 
 def split(cluster: SimCluster, *groups: list[str]) -> Cut:
-    """Cut groups of hosts from each other."""
+    """Partition the hosts into `groups`, and return the active cut."""
     pairs = sorted(apart(*groups))
     cut = Cut(cluster, tuple((net, *pair) for net in cluster.networks for pair in pairs))
     cut.begin()
@@ -23,7 +24,7 @@ def split(cluster: SimCluster, *groups: list[str]) -> Cut:
 
 
 def voting_lab(nodes: int, mode: QuorumMode, grace_s: float = 200.0) -> SimCluster:
-    """A calm lab with a witness; node1 has the VM, and soon the witness, too."""
+    """Return a healthy cluster in which node1 has the VM, and the witness if `mode` has one."""
     names = tuple(f"node{number}" for number in range(1, nodes + 1))
     timing = Timing(1.0, 5, grace_s=grace_s)
     cluster = SimCluster(7, Setting(nodes=names, mode=mode, timing=timing))
@@ -35,7 +36,10 @@ def voting_lab(nodes: int, mode: QuorumMode, grace_s: float = 200.0) -> SimClust
 
 
 def holder_on_the_other_side() -> SimCluster:
-    """Halves that both see the witness: its holder keeps it, and the others wait for its end."""
+    """An even split in which both halves reach the witness.
+
+    The holder keeps it, and the other half must wait.
+    """
     cluster = voting_lab(4, QuorumMode.NODE_AND_DISK)
     cut = split(cluster, ["node1", "node2"], ["node3", "node4", "c1"])
     cluster.run(40.0)
@@ -45,14 +49,17 @@ def holder_on_the_other_side() -> SimCluster:
 
 
 def holder_of_an_older_view() -> SimCluster:
-    """Node1 has slept through a view in which its VM was given to node2; then it is the only one
-    that reaches the witness.
+    """Node1 misses the view in which its VM fails over to node2.
+
+    Then it is the only node that reaches the witness.
     """
     cluster = voting_lab(2, QuorumMode.NODE_AND_SHARE)
     cuts = [split(cluster, ["node1"], ["node2", "c1"]), Cut(cluster, (way_to(ONE),))]
     cuts[1].begin()
     cluster.run(40.0)
-    assert cluster.checker.vms[VM]["owner"] == TWO, "the story did not happen"
+    assert cluster.checker.vms[VM]["owner"] == TWO, (
+        "the scenario did not happen: the VM did not fail over"
+    )
     cluster.machines[TWO].kill()
     cuts.pop().end()
     cluster.run(60.0)
@@ -64,7 +71,7 @@ def holder_of_an_older_view() -> SimCluster:
 
 
 def holder_alone_with_the_coordinator() -> SimCluster:
-    """One node and the witness are two votes of five, and not three."""
+    """One node and the witness have two of five votes, which is not a quorum."""
     cluster = voting_lab(4, QuorumMode.NODE_AND_DISK)
     cut = split(cluster, ["node1", "c1"], ["node2", "node3", "node4"])
     cluster.run(40.0)
@@ -74,7 +81,9 @@ def holder_alone_with_the_coordinator() -> SimCluster:
 
 
 def votes_change_before_few() -> SimCluster:
-    """Of four nodes three are cut from the coordinator while the votes become the disk's alone."""
+    """Three of four nodes are cut from the coordinator while the quorum mode changes to
+    disk-only.
+    """
     cluster = voting_lab(4, QuorumMode.NODE_AND_DISK)
     cuts = [cut_from_coordinators(cluster, node) for node in (TWO, THREE, NodeName("node4"))]
 
@@ -95,13 +104,13 @@ def votes_change_before_few() -> SimCluster:
 
 
 def grace_time_is_over() -> SimCluster:
-    """A node that has no lease any more has no guest either, once the grace time is over."""
+    """A node without a lease must have ended its guests when the grace period expires."""
     cluster = voting_lab(3, QuorumMode.NODE_MAJORITY, grace_s=10.0)
     cut = split(cluster, ["node1"], ["node2", "node3", "c1"])
     cluster.run(5.0 + 10.0 + 5.0)
     left = [worker.vm for worker in cluster.machines[ONE].workers]
     if left:
-        raise Violation("L9", f"{left} are on node1 when the grace time is over")
+        raise Violation("L9", f"{left} are still on node1 after the grace period")
     cut.end()
     all_is_well(cluster)
     return cluster
