@@ -1,3 +1,5 @@
-"""Random faults under a budget, beside people at work: `hvlab chaos`
-(docs/how-to/run-chaos-tests.md).
+"""`hvlab chaos`: random faults within a quorum budget, mixed with operator commands.
+
+Start with `campaign.py`. `generator.py` chooses the commands, `simulated.py` and `live.py` execute
+them, and `shrinking.py` minimizes a failing schedule. See also docs/how-to/run-chaos-tests.md.
 """

@@ -1,6 +1,4 @@
-"""Lives one after the other, until the time is up or one breaks a promise; then the few lines that
-it takes are looked for.
-"""
+"""A chaos campaign: repeated runs until time is up or one fails, then shrinking of the failure."""
 
 import asyncio
 import contextlib
@@ -28,25 +26,26 @@ from lab.simulation.runners.display import played
 
 MINUTE_S = 60.0
 SIMULATED_TRIES, REAL_TRIES = 500, 10
-"""How often a schedule is played at most to find a smaller one."""
+"""The maximum number of replays while shrinking a schedule."""
 
 CHANCES = 5
-"""How often one is, each time with other weather, until it is given up."""
+"""The number of seeds with which a candidate schedule is replayed before it is rejected."""
 
 OTHER_SEEDS = 10
-"""How much other chance a schedule of a real lab is given to fail in simulated time."""
+"""The number of seeds tried to reproduce a live failure in simulation."""
 
 
 def in_simulated_time(seed: int, minutes: float, processes: int) -> tuple[int, Iterator[Life]]:
-    """How many lives that takes, and their reports as they come."""
+    """Return the number of simulated runs that fill `minutes`, and an iterator of their results."""
     count = math.ceil(minutes * MINUTE_S / simulated.LIFE_S)
     lived = partial(simulated.lived, lasts_s=min(simulated.LIFE_S, minutes * MINUTE_S))
     return count, played(lived, range(seed, seed + count), min(processes, count))
 
 
 async def on_labs(seed: int, minutes: float, ground: Ground, at_once: int = 1) -> list[Life]:
-    """So many labs side by side, for so many minutes in all. A life that breaks a promise is the
-    last one, and ends those beside it.
+    """Run chaos on up to `at_once` live labs concurrently, for `minutes` in total.
+
+    The first failure cancels the other runs and is the last result.
     """
     left_s, seeds = minutes * MINUTE_S, itertools.count(seed)
     lives, going = list[Life](), set[asyncio.Task[Life]]()
@@ -71,7 +70,7 @@ async def on_labs(seed: int, minutes: float, ground: Ground, at_once: int = 1) -
 
 
 def _note(note: Note, seed: int, words: str) -> None:
-    """With the lab that it is of."""
+    """Report progress, prefixed with the seed of the run."""
     note(f"seed {seed} {words}")
 
 
@@ -81,7 +80,7 @@ async def _on_a_lab(seed: int, lasts_s: float, ground: Ground) -> Life:
 
 
 def again(schedule: Schedule, seed: int | None, ground: Ground | None) -> Life:
-    """A schedule that is played once more; in simulated time without a ground."""
+    """Replay a schedule on a live lab, or in simulation if `env` is None."""
     if ground is None:
         return simulated.replayed(schedule, seed)
     life: Life = run(ground.in_order(labs.lived(seed or 0, schedule, Replay(schedule), ground)))
@@ -89,34 +88,37 @@ def again(schedule: Schedule, seed: int | None, ground: Ground | None) -> Life:
 
 
 def schedule_of(path: Path, *, is_real: bool) -> Schedule:
-    """What a file says; BadWords names the line of what cannot be played."""
+    """Load a schedule from a script file. Raises a usage error if a line cannot be replayed."""
     for line in read(path).lines:
         match line.when:
             case float() | Trigger((Reached(),)):
                 continue
             case _ if is_real:
                 raise BadWords(
-                    f"{file_of(path)}, line {line.number}: on real labs chaos is played again by"
-                    " seconds and by steps of attempts: try hvlab play"
+                    f"{file_of(path)}, line {line.number}: on a live lab, chaos can replay only "
+                    "timed lines and triggers on migration steps: use hvlab play"
                 )
     return read_schedule(file_of(path).read_text(encoding="utf-8"))
 
 
 def until_broken(lives: Iterable[Life]) -> Iterator[Life]:
-    """Nobody goes on after a promise was broken."""
+    """Yield results up to and including the first failure."""
     for life in lives:
         yield life
         if life.trouble:
             return
 
 
-# ---- the few lines that it takes
+# ---- shrinking
 
 
 async def shrunk(life: Life, ground: Ground | None, tries: int | None) -> tuple[Schedule, str]:
-    """The smallest schedule that was found, and what is to be said of it."""
+    """Return the smallest failing schedule that was found, and a description of it.
+
+    A live failure is shrunk in simulation if it can be reproduced there.
+    """
     if tries == 0:
-        return read_schedule(life.schedule), "all that was done"
+        return read_schedule(life.schedule), "the full schedule"
 
     async def in_simulation(schedule: Schedule) -> str:
         return simulated.replayed(schedule).trouble
@@ -130,28 +132,30 @@ async def shrunk(life: Life, ground: Ground | None, tries: int | None) -> tuple[
         found = await smallest(life, in_simulation, tries or SIMULATED_TRIES, CHANCES)
     elif (told := _simulated_too(life)) is not None:
         found = await smallest(told, in_simulation, tries or SIMULATED_TRIES, CHANCES)
-        where = f" in simulated time, where it comes to this: {first_line(told)}"
+        where = f" in simulation, where it fails with: {first_line(told)}"
     else:
         found = await smallest(life, on_a_lab, tries or REAL_TRIES)
     if found is None:
-        return read_schedule(life.schedule), "all that was done: played again, it did no harm"
-    return found, f"the least that it takes{where}"
+        return read_schedule(
+            life.schedule
+        ), "the full schedule; a replay did not reproduce the failure"
+    return found, f"the minimized schedule{where}"
 
 
 def _simulated_too(life: Life) -> Life | None:
-    """The same deeds in simulated time, whose clocks are slower, if some chance makes them fail."""
+    """Try to reproduce a live failure in simulation, with times scaled to its longer leases."""
     timing, known = Setting().timing, read_schedule(life.schedule)
     slower = timing.delay_s * timing.threshold / (DELAY_S * THRESHOLD)
     lines = tuple(at_times(known.lines, slower))
     for seed in range(OTHER_SEEDS):
-        told = simulated.replayed(Schedule((*known.head, f"with weather rough seed {seed}"), lines))
+        told = simulated.replayed(Schedule((*known.head, f"with noise on seed {seed}"), lines))
         if told.trouble:
             return told
     return None
 
 
 def save(folder: Path, life: Life, schedule: Schedule) -> Path:
-    """A new file that `hvlab play` takes; what is there already is left alone."""
+    """Write the schedule to a new script for `hvlab play`. Existing files are never overwritten."""
     promise, *head = schedule.head
     found = f"# Found by hvlab chaos --seed {life.seed} --fabric {life.fabric}: {first_line(life)}"
     text = Schedule((promise, found, *head), schedule.lines).text()
@@ -161,8 +165,9 @@ def save(folder: Path, life: Life, schedule: Schedule) -> Path:
         with contextlib.suppress(FileExistsError), path.open("x", encoding="utf-8") as file:
             file.write(text)
             return path
-    raise AssertionError("there are always more numbers")
+    raise AssertionError("unreachable: the counter never ends")
 
 
 def first_line(life: Life) -> str:
+    """Return the last line of the failure text, which for a traceback names the exception."""
     return life.trouble.splitlines()[-1].strip()

@@ -1,7 +1,7 @@
-"""What chaos does to a cluster: a line for each fault, and for each thing that people ask for.
+"""The faults and operator commands from which chaos chooses.
 
-All of it is said in commands of scenarios (docs/reference/scenarios.md), so whatever can be played
-can join.
+Each is a template in scenario syntax (docs/reference/scenarios.md), so any script command can be
+added.
 """
 
 import re
@@ -14,34 +14,38 @@ NAMES = re.compile(r"\b(NODE|PEER|VM|VOLUME)\b")
 
 @dataclass(frozen=True, slots=True)
 class Deed:
-    """A command, and the one that undoes it, if it has to be undone. Words in capitals stand for
-    names. `often`: its share of all of its kind.
+    """A command template, and the template that undoes it, if any.
+
+    Upper-case tokens are placeholders. `weight` is its relative frequency within `FAULTS` or
+    `OPERATIONS`.
     """
 
     does: str
     undoes: str = ""
     often: int = 1
     on_labs: bool = True
-    """Whether it can be done to real processes at any time."""
+    """Whether it can be applied to real processes at any time."""
 
     @property
     def needs(self) -> str:
-        """What not every lab has, of which it speaks: a san or a witness."""
+        """The optional component that it needs: `SAN`, `WITNESS` or an empty string."""
         words = self.does.split()
-        if WITNESS in words or "blind" in words:
+        if WITNESS in words or "cut-witness" in words:
             return WITNESS
         return SAN if SAN in words or "VOLUME" in words else ""
 
     @property
     def strikes(self) -> str:
-        """What it takes away for a while: NODE, or a program by its name; empty: nothing."""
+        """What it takes out of service until it is undone: `NODE`, a program's name or an empty
+        string.
+        """
         if not self.undoes or "VM" in self.does:
             return ""
         words = self.does.split()
         return next((one for one in ("NODE", COORDINATOR, WITNESS, SAN) if one in words), "")
 
     def said(self, names: Mapping[str, str]) -> tuple[str, str]:
-        """Both commands, with these names."""
+        """Return the command and its undo command with the placeholders filled in."""
 
         def named(words: str) -> str:
             return NAMES.sub(lambda found: names[found[0]], words)
@@ -50,23 +54,23 @@ class Deed:
 
 
 FAULTS = (
-    Deed("kill NODE", "revive NODE", often=3),
-    Deed("freeze NODE", "thaw NODE", often=2),
-    Deed("freeze-node NODE", "thaw NODE", often=2),
-    Deed("cut-off NODE", "heal NODE", often=2),
-    Deed("mute NODE", "heal mute NODE"),
-    Deed("deafen NODE", "heal deafen NODE"),
+    Deed("kill NODE", "restart NODE", often=3),
+    Deed("pause-agent NODE", "unpause NODE", often=2),
+    Deed("pause NODE", "unpause NODE", often=2),
+    Deed("isolate NODE", "heal NODE", often=2),
+    Deed("drop-outbound NODE", "heal drop-outbound NODE"),
+    Deed("drop-inbound NODE", "heal drop-inbound NODE"),
     Deed("cut NODE PEER", "heal NODE PEER"),
     Deed("cut NODE c1", "heal NODE c1"),
-    Deed("kill coordinator", "revive coordinator", often=2),
-    Deed("freeze coordinator", "thaw coordinator", often=2),
+    Deed("kill coordinator", "restart coordinator", often=2),
+    Deed("pause coordinator", "unpause coordinator", often=2),
     Deed("kill-guest VM"),
     Deed("witness down", "witness up"),
-    Deed("blind NODE", "heal blind NODE", on_labs=False),
+    Deed("cut-witness NODE", "heal cut-witness NODE", on_labs=False),
     Deed("storage-fails NODE", on_labs=False),
     Deed("cut NODE san", "heal NODE san", often=4),
-    Deed("freeze san", "thaw san", often=2),
-    Deed("kill san", "revive san", often=2),
+    Deed("pause san", "unpause san", often=2),
+    Deed("kill san", "restart san", often=2),
 )
 
 ORDERS = (

@@ -1,7 +1,7 @@
-"""Ends the labs of a chaos whose runner was killed, with all that was hurt in them.
+"""A watchdog process that stops the labs of a chaos run if the runner is killed.
 
-It reads a pipe that only the runner holds: the kernel closes it, however the runner ends. The
-runner's own end is in order, and leaves nothing to do.
+It blocks on a pipe whose write end only the runner holds, so it wakes however the runner exits.
+After an orderly exit there is nothing left to clean up.
 """
 
 import contextlib
@@ -18,9 +18,11 @@ from lab.process.reaper import clear
 
 @contextlib.contextmanager
 def guarded(home: Home) -> Iterator[None]:
-    """Labs that a keeper knows end with this process, even if nobody asks it to end them."""
+    """Run the watchdog during the block, so that labs registered with the reaper end with this
+    process.
+    """
     words = [sys.executable, "-m", "lab.chaos.guard", str(home.root)]
-    # In a session of its own: who kills the runner's terminal does not reach it.
+    # Use a new session, so that killing the runner's terminal does not kill the watchdog.
     with subprocess.Popen(
         words, stdin=subprocess.PIPE, start_new_session=True, env=child_environment()
     ):

@@ -1,16 +1,16 @@
-"""How far figures of chance can be trusted: intervals that hold the true one 95 times of 100."""
+"""95 % confidence intervals for proportions, rates and percentiles."""
 
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass
 
 Z = 1.959964
-"""Of the normal distribution, for 95 %."""
+"""The two-sided 95 % quantile of the standard normal distribution."""
 
 
 @dataclass(frozen=True, slots=True)
 class Estimate:
-    """A figure between bounds; a bound is None where there is too little to tell it."""
+    """A point estimate and its interval. A bound is None if there are too few samples for it."""
 
     value: float
     low: float | None
@@ -18,7 +18,7 @@ class Estimate:
 
 
 def share(count: int, of: int) -> Estimate | None:
-    """How often something happens, by Wilson's score interval (Wilson 1927)."""
+    """Estimate a proportion with the Wilson score interval (Wilson 1927)."""
     if not of:
         return None
     p, z2 = count / of, Z * Z
@@ -28,8 +28,9 @@ def share(count: int, of: int) -> Estimate | None:
 
 
 def rate(count: int, over: float) -> Estimate | None:
-    """How often in a unit of `over`, by Byar's approximation of Poisson's exact limits (Breslow and
-    Day 1987, 2.13).
+    """Estimate events per unit of `exposure`.
+
+    The interval is Byar's approximation of the exact Poisson limits (Breslow and Day 1987, 2.13).
     """
     if over <= 0:
         return None
@@ -40,7 +41,7 @@ def rate(count: int, over: float) -> Estimate | None:
 
 
 def percentile(values: Sequence[float], q: float) -> Estimate | None:
-    """What the share `q` does not exceed, between two order statistics (Conover 1999, 3.2)."""
+    """Estimate the `q` quantile. The bounds are two order statistics (Conover 1999, 3.2)."""
     if not values:
         return None
     known, count = sorted(values), len(values)

@@ -1,4 +1,4 @@
-"""Lives on real labs: each lab is started, recorded, hurt, judged and ended."""
+"""Chaos runs on live labs: start a lab, record it, inject faults, check the record and stop it."""
 
 import asyncio
 import contextlib
@@ -28,10 +28,10 @@ from lab.topology.topology import Topology
 from protocol.names import QuorumMode
 
 LIFE_S = 300.0
-"""How long one lab is hurt."""
+"""The maximum duration of one run."""
 
 STEPS = ("S5", "S6")
-"""Of a migration; others are over before anybody has looked."""
+"""The migration steps that last long enough to be observed: the pre-copy rounds."""
 
 MADE_OF = (
     *[(3, QuorumMode.NODE_MAJORITY, 0)] * 3,
@@ -39,22 +39,22 @@ MADE_OF = (
     (2, QuorumMode.NODE_AND_SHARE, 0),
     *[(3, QuorumMode.NODE_MAJORITY, 2)] * 2,
 )
-"""How many nodes, how votes are counted, and how many volumes all share."""
+"""The lab configurations to choose from: nodes, quorum mode and shared volumes."""
 
 ATTEMPTS_MAX = 1000
-"""More than a life has."""
+"""More attempts than any run makes."""
 
 Note = Callable[[str], None]
 
 
 def head_of(seed: int) -> Schedule:
-    """What the lab of a seed is made of."""
+    """Return an empty schedule with the lab configuration of this seed."""
     nodes, mode, volumes = Random(f"{seed}/made of").choice(MADE_OF)
     return new_schedule(nodes, mode, volumes, "grace 10")
 
 
 def clocks_of(seed: int, nodes: Iterable[str]) -> dict[str, float]:
-    """How fast the clock of each node runs."""
+    """Return a random clock rate for each node."""
     random = Random(f"{seed}/clocks")
     return {node: random.uniform(*CLOCK_RATES) for node in nodes}
 
@@ -68,14 +68,14 @@ def maker_for(schedule: Schedule, seed: int, lasts_s: float) -> Maker:
 
 @dataclass(frozen=True, slots=True)
 class Ground:
-    """Where labs live. `keep` is told the name of each before it starts."""
+    """The environment of live runs. `register` is called with each lab's name before it starts."""
 
     home: Home
     fabric: Fabric
     keep: Note
     note: Note
     in_order: Callable[[Coroutine[Any, Any, Any]], Coroutine[Any, Any, Any]]
-    """Lets signals end it as Ctrl-C does."""
+    """Wraps a coroutine so that termination signals cancel it as Ctrl-C does."""
 
 
 @dataclass
@@ -98,9 +98,9 @@ async def checked_lab(
 ) -> AsyncIterator[CheckedLab]:
     """Start a lab, record it while the block runs, check the record and stop the lab.
 
-    The checker's findings are appended to those that the block has put in `failures` and `doubts`.
-    After a failure, the logs and the run record are kept in the home's `failed` folder. Without
-    `check_liveness`, only the safety invariants (ids that begin with I) count.
+    The checker's findings are appended to those that the block has put in `failures` and
+    `inconclusive`. After a failure, the logs and the run record are kept in the home's `failed`
+    folder. Without `check_liveness`, only the safety invariants (ids that begin with I) count.
     """
     ground.keep(topology.name)
     async with running(topology, ground.home, fabric=ground.fabric) as cluster:
@@ -122,11 +122,11 @@ async def checked_lab(
             keep_logs(cluster.lab, ground.home)
             path = ground.home.failed_logs(topology.name) / "record.jsonl"
             path.write_text("".join(map(as_text, lines)), encoding="utf-8")
-            ground.note(f"logs, and the record for hvlab check: {path.parent}")
+            ground.note(f"logs and the run record for hvlab check: {path.parent}")
 
 
 async def lived(seed: int, schedule: Schedule, director: Director, ground: Ground) -> Life:
-    """One life; if a promise was broken its record and its logs are kept in the home."""
+    """Run chaos on one new lab. After a failure, its record and logs are kept in the home."""
     script = schedule.script()
     calm = topology_for(script, f"chaos-{secrets.token_hex(2)}").with_relay()
     tally = Tally()
@@ -151,7 +151,7 @@ async def lived(seed: int, schedule: Schedule, director: Director, ground: Groun
 
 @contextlib.asynccontextmanager
 async def recorded(cluster: Cluster, judge: Judge) -> AsyncIterator[None]:
-    """Inside, all that the lab does is written down and judged."""
+    """Record the lab into `checker` during the block."""
     recorder = Recorder(cluster.lab, cluster.api, judge.write)
     task = asyncio.create_task(recorder.record())
     try:
@@ -162,7 +162,7 @@ async def recorded(cluster: Cluster, judge: Judge) -> AsyncIterator[None]:
 
 
 async def _history(chaos: LiveChaos) -> History:
-    """Of what was recorded, and what the coordinator remembers of migrations."""
+    """Build the history from the run record and the coordinator's list of migration attempts."""
     record, began_s = Record(chaos.judge.lines), chaos.began_wall_s
     spans = [
         Span(

@@ -1,40 +1,41 @@
-"""What came of one lab that was hurt: its schedule, its verdict, and what can be counted in it."""
+"""The result of one chaos run: its schedule, verdict and statistics."""
 
 import re
 from collections import Counter
 from dataclasses import dataclass, field
 
+from lab.scenarios.aliases import OLD_VERBS
 from lab.scenarios.expectations import Verdict
 from lab.scenarios.history import Break, History, breaks_of
 from protocol.names import Outcome
 
-NOT_WELL = "not well"
-"""How trouble begins that broke no promise of safety."""
+NOT_WELL = "not healthy"
+"""The prefix of a liveness failure, as opposed to a violated safety invariant."""
 
 REFUSED = Outcome.REFUSED.value
 ASKED_FOR_S = 5.0
-"""So long after it was asked for a guest has stopped."""
+"""A guest stops within this time after a stop command."""
 
 
 @dataclass(frozen=True, slots=True)
 class Tally:
-    """Figures of one life or of many; times in seconds, one for each that was measured."""
+    """Statistics of one or more runs. The tuples hold one sample per measurement, in seconds."""
 
     deeds: Counter[str] = field(default_factory=Counter)
-    """By their first word."""
+    """The number of commands, by `_count_key`."""
 
     outcomes: Counter[str] = field(default_factory=Counter)
-    """Of migrations that began."""
+    """The outcomes of migrations that started."""
 
     causes: Counter[str] = field(default_factory=Counter)
-    """Of those that did not complete, without names and numbers."""
+    """The reasons of migrations that did not complete, normalized by `normalize_reason`."""
 
     blackouts_s: tuple[float, ...] = ()
     repairs_s: tuple[float, ...] = ()
-    """From the last step of a guest that was lost to the first of the next one."""
+    """The time from the loss of a guest to its restart."""
 
     settled_s: tuple[float, ...] = ()
-    """From when the last fault had healed until all was well."""
+    """The time from healing the last fault until the cluster was healthy."""
 
     def __add__(self, other: "Tally") -> "Tally":
         return Tally(
@@ -51,7 +52,7 @@ def tally_of(history: History, settled_s: float) -> Tally:
     began = [one for one in history.attempts if one["outcome"] not in (None, REFUSED)]
     completed = [one for one in began if one["outcome"] == Outcome.COMPLETED.value]
     return Tally(
-        Counter(deed.words.split()[0] for deed in history.deeds),
+        Counter(_count_key(deed.words) for deed in history.deeds),
         Counter(one["outcome"] for one in began),
         Counter(cause(one["reason"]) for one in began if one not in completed),
         tuple(one["blackout_s"] for one in completed if one["blackout_s"] is not None),
@@ -60,8 +61,16 @@ def tally_of(history: History, settled_s: float) -> Tally:
     )
 
 
+def _count_key(text: str) -> str:
+    """Return the key under which `hvlab chaos --json` counts a command: its verb's old spelling."""
+    verb, *arguments = text.split()
+    if verb == "pause" and arguments in (["coordinator"], ["san"]):
+        return "freeze"
+    return next((old for old, new in OLD_VERBS.items() if new == verb), verb)
+
+
 def _was_lost(one: Break, history: History) -> bool:
-    """Whether the guest began anew though nobody had turned it off."""
+    """Return whether the guest restarted without having been stopped by a command."""
     since_s = one.before.ended_s - ASKED_FOR_S
     off = (f"stop {one.after.vm}", "stop-node")
     return one.is_restart and not any(
@@ -71,7 +80,7 @@ def _was_lost(one: Break, history: History) -> bool:
 
 
 def cause(reason: str) -> str:
-    """Without names, numbers and second sentences, so that the same causes are counted together."""
+    """Reduce a reason to its first clause without names and numbers, so that equal causes group."""
     first = re.split(r"[.:;]( |$)", reason)[0]
     general = re.sub(
         r"\b([Nn]ode )?node\d+(-\d+)?\b", "a node", re.sub(r"\bvm\d+\b", "the VM", first)
@@ -81,17 +90,20 @@ def cause(reason: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Life:
-    """One lab, from its first VM until all had healed. Without `trouble` it kept its promises."""
+    """One run, from its first VM until all faults had healed.
+
+    The failure text is empty if it passed.
+    """
 
     seed: int
     fabric: str
     schedule: str
-    """A scenario: what was really done, and when."""
+    """A script of the commands that ran, with their times."""
 
     played_s: float = 0.0
     trouble: str = ""
     vague: str = ""
-    """Why it proves nothing, if so."""
+    """Why the run is inconclusive, if it is."""
 
     tally: Tally = field(default_factory=Tally)
     log: tuple[str, ...] = ()

@@ -1,6 +1,4 @@
-"""Chaos on a real lab: processes are killed and stopped, wires are cut, people give orders, and the
-judge reads what is recorded while it is written.
-"""
+"""Chaos on a live lab: executes faults and operator commands while the record is checked online."""
 
 import asyncio
 import time
@@ -18,6 +16,7 @@ from lab.checker.record import Line
 from lab.checker.watching import Watching
 from lab.cluster import Cluster
 from lab.errors import LabError
+from lab.polling import Poll
 from lab.scenarios.history import Deed
 from lab.scenarios.live.faults import LiveFaults
 from lab.scenarios.live.lab import CALM, DISK_BYTES, LEDGER
@@ -30,11 +29,11 @@ from protocol.names import AttemptId
 LOOK_EVERY_S = 0.1
 WELL_WITHIN_S = 60.0
 SLOWLY = (("rate_bytes_per_s", 40_000_000),)
-"""Rounds of 0.4 s at first: time enough to be hurt in them."""
+"""Slows the first round to 0.4 s, long enough to inject a fault during it."""
 
 
 class Director(Protocol):
-    """Who says what is done: a maker of chaos, or a schedule that is played again."""
+    """The source of the commands: a `ChaosGenerator`, or a `Replay` of a schedule."""
 
     is_over: bool
     healed_s: float
@@ -50,11 +49,13 @@ class Director(Protocol):
 
 
 class Broken(LabError):
-    """A promise is broken, and the run is over."""
+    """An invariant was violated, which ends the run."""
+
+    code = "broken"
 
 
 class Judge:
-    """Is given each line of a record as it is written, and keeps what the first bad one proved."""
+    """Collects the lines of a record as they are written, and keeps the first violation of I1."""
 
     def __init__(self) -> None:
         self.lines: list[Line] = []
@@ -71,7 +72,10 @@ class Judge:
 
 
 class LiveChaos:
-    """One lab, from its first VM until all is well again. Broken says which promise it broke."""
+    """Drives one lab from its first VM until it is healthy again.
+
+    Raises InvariantViolated on failure.
+    """
 
     def __init__(
         self,
@@ -81,12 +85,12 @@ class LiveChaos:
         judge: Judge,
         note: Callable[[str], None],
     ) -> None:
-        """`script` says what the lab is made of."""
+        """`script` provides only the lab's configuration."""
         self.cluster, self.director, self.judge, self.note = cluster, director, judge, note
         self.schedule: list[str] = []
         self.deeds: list[Deed] = []
         self.vague: list[str] = []
-        """Faults of which nobody knows whether they took effect."""
+        """Faults that could not be verified to have taken effect."""
 
         self._well_s: float | None = None
         self._faults = LiveFaults(cluster, ASK_S)
@@ -123,25 +127,25 @@ class LiveChaos:
             await self._do_all(director.lines(self.now_s, self._seen))
 
     async def _watch_peace(self) -> None:
-        """When all was well for the first time after the last fault had healed."""
+        """Record when the cluster first becomes healthy after the last fault has healed."""
         if self._well_s is None and self.now_s >= self.director.healed_s:
             self._well_s = None if await complaints(self.cluster) else self.now_s
 
     async def _until_well(self) -> None:
-        give_up_s = self.now_s + WELL_WITHIN_S
-        while left := await complaints(self.cluster):
+        async for _ in Poll(WELL_WITHIN_S, LOOK_EVERY_S):
+            problems = await complaints(self.cluster)
+            if not problems:
+                return
             self.judge.check()
-            if self.now_s > give_up_s:
-                after = f"{NOT_WELL} {WELL_WITHIN_S:.0f} s after all had healed"
-                raise Broken(f"{after}: {'; '.join(left)}")
-            await asyncio.sleep(LOOK_EVERY_S)
+        after = f"{NOT_WELL} {WELL_WITHIN_S:.0f} s after all faults had healed"
+        raise Broken(f"{after}: {'; '.join(problems)}")
 
     @property
     def settled_s(self) -> float:
-        """From when the last fault was healed until all was well."""
+        """The time from healing the last fault until the cluster was healthy."""
         return (self._well_s or self.now_s) - self.director.healed_s
 
-    # ---- what is done
+    # ---- commands
 
     async def _do_all(self, lines: Iterable[str]) -> None:
         for text in lines:
@@ -161,16 +165,16 @@ class LiveChaos:
         return AttemptId(0 if self._seen.move is None else self._seen.move.attempt)
 
     async def _hurt(self, words: str) -> None:
-        """What cannot be done any more was overtaken by something else."""
+        """Inject a fault. One that is no longer applicable is reported and skipped."""
         try:
             await self._faults.do(words.split())
         except Inconclusive as exc:
             self.vague.append(f"{words}: {exc}")
         except LabError as exc:
-            self.note(f"         {words} came too late: {exc}")
+            self.note(f"         {words} was skipped: {exc}")
 
     async def _ask(self, words: str, order: Request) -> None:
-        """People take no notice of refusals."""
+        """Send an operator request. A refusal is reported, but is not a failure."""
         try:
             await put(self.cluster.api, order)
         except ShellError as exc:

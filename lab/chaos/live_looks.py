@@ -1,4 +1,4 @@
-"""How a real lab stands, as its coordinator says and as its processes show."""
+"""Snapshots and health checks of a live lab, from its API and its worker processes."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -11,14 +11,15 @@ from lab.cluster import Cluster
 from lab.recording import worker_probe
 
 ASK_S = 1.0
-"""So long an answer is waited for: whoever is asked may be frozen."""
+"""Short, because the coordinator may be paused."""
 
 OFF = ("Offline", "Failed")
 
 
 async def looked(cluster: Cluster, before: Seen, *, whole: bool) -> Seen:
-    """The newest migration, and all else if it is wanted `whole`. While nobody answers all is as it
-    was, and nothing is known of migrations.
+    """Return `before` updated with the newest migration, or a complete new snapshot if `full`.
+
+    If the coordinator does not answer, return `before` without a migration.
     """
     api = cluster.api
     try:
@@ -52,12 +53,12 @@ def _move(attempt: dict[str, Any]) -> Move | None:
 
 
 async def complaints(cluster: Cluster) -> list[str]:
-    """What is not yet as it should be once all has healed."""
+    """Return what keeps the cluster from being healthy after all faults have healed."""
     try:
         async with asyncio.timeout(ASK_S):
             return [message async for message in _complaints(cluster)]
     except (ShellError, TimeoutError) as exc:
-        return [f"the coordinator does not answer: {exc}"]
+        return [f"the coordinator does not respond: {exc}"]
 
 
 async def _complaints(cluster: Cluster) -> AsyncIterator[str]:
@@ -67,18 +68,23 @@ async def _complaints(cluster: Cluster) -> AsyncIterator[str]:
             yield f"{row['name']} is {row['state']}"
     for row in await api.get("/attempts", limit=50):
         if row["ended_at"] is None:
-            yield f"attempt {row['attempt']} of {row['vm']} is {row['decision']} and not closed"
+            yield f"attempt {row['attempt']} of {row['vm']} is {row['decision']} but has not ended"
     for row in await api.get("/volumes"):
         for way in row["nodes"]:
             if (row["state"], way["access"]) != ("direct", "direct"):
-                yield f"{row['name']} is {row['state']}, and {way['access']} on {way['node']}"
+                yield (
+                    f"{row['name']} is {row['state']}, and its access on {way['node']} is "
+                    f"{way['access']}"
+                )
     where: dict[str, list[str]] = {}
     for vm, copies in worker_probe.all_workers(cluster.lab).items():
         where[vm] = []
         for one in copies:
             with one:
-                where[vm].append(one.node if one.runs else f"{one.node}, standing still")
+                where[vm].append(one.node if one.runs else f"{one.node} (not running)")
     for row in await api.get("/vms"):
         wanted = [] if row["state"] in OFF else [row["node"]]
         if (found := where.get(row["name"], [])) != wanted:
-            yield f"{row['name']} is {row['state']} on {row['node']}, and found on {found}"
+            yield (
+                f"{row['name']} is {row['state']} on {row['node']}, but its workers are on {found}"
+            )

@@ -1,7 +1,7 @@
-"""Makes chaos: from a seed, what the lab is, and what is seen of it, the next lines of a scenario.
+"""The chaos generator: produces scenario lines from a seed and snapshots of the cluster.
 
-It has no clock and no hands. Whoever drives it says what time it is and how the cluster stands,
-and carries out what it says; so it makes the same chaos of a simulated lab and of a real one.
+It has no clock and performs no I/O. Its driver passes in the time and the cluster's state and
+executes the returned lines, so the same generator serves simulated and live labs.
 """
 
 import itertools
@@ -15,13 +15,15 @@ from lab.chaos.seen import Move, Seen
 from lab.topology.parts import WITNESS_OF
 
 AT_A_STEP = 0.6
-"""How many of all faults wait for a step of a migration."""
+"""The fraction of faults that wait for a migration step."""
 
 LASTS_LEASES = ((0.05, 0.5), (0.5, 1.5), (1.5, 4.0), (4.0, 10.0))
-"""How long a fault lasts: mostly not long enough to be missed, or just so, or far too long."""
+"""Ranges of fault durations, in leases: too short to be detected, borderline, long and very
+long.
+"""
 
 WAITS_LEASES = 8.0
-"""For its step; then it strikes at any time."""
+"""How long a fault waits for its step before it is injected anyway."""
 
 FAULT_EVERY_LEASES, ORDER_EVERY_LEASES = (0.5, 4.0), (0.2, 1.5)
 TIDY_EVERY_LEASES = 4.0
@@ -30,29 +32,29 @@ HEALED_WITHIN_LEASES = 1.0
 
 @dataclass(frozen=True, slots=True)
 class Terms:
-    """What is hurt, and for how long."""
+    """The lab's configuration and the duration of the run."""
 
     nodes: tuple[str, ...]
     mode: str
     lease_s: float
     lasts_s: float
     steps: tuple[str, ...]
-    """At which somebody can strike."""
+    """The migration steps at which faults can be injected."""
 
     is_real: bool = False
     volumes: tuple[str, ...] = ()
-    """Shared ones, on a san."""
+    """The shared volumes on the SAN."""
 
     @property
     def has(self) -> frozenset[str]:
-        """Of what only some labs have."""
+        """The values of `ChaosAction.needs` that this lab satisfies."""
         witness = (WITNESS,) if self.mode in WITNESS_OF else ()
         return frozenset(("", *witness, *((SAN,) if self.volumes else ())))
 
 
 @dataclass(slots=True)
 class Undoing:
-    """What is to be undone when, and what is away until then."""
+    """A scheduled undo command, and the target that is out of service until it runs."""
 
     at_s: float
     words: str
@@ -61,7 +63,7 @@ class Undoing:
 
 @dataclass(frozen=True, slots=True)
 class Armed:
-    """A fault that waits for a step of a migration."""
+    """A fault that is waiting for a migration step."""
 
     deed: Deed
     step: str
@@ -70,7 +72,11 @@ class Armed:
 
 
 class Maker:
-    """`lines` at `next_s`, and whenever a migration has come to a step, until `is_over`."""
+    """Generates the commands of one run.
+
+    Until `is_over`, call `due_lines` at `next_s`, and `step_lines` whenever a migration reaches a
+    step.
+    """
 
     def __init__(self, seed: int, terms: Terms) -> None:
         self._random, self._terms = Random(f"{seed}/chaos"), terms
@@ -89,19 +95,21 @@ class Maker:
         """When the last fault was healed."""
 
     def first(self) -> list[str]:
-        """The VMs that all begins with: one on each node, and one more."""
+        """Return the lines that create the VMs: one per node, and a second one on the first
+        node.
+        """
         nodes = [*self._terms.nodes, self._terms.nodes[0]]
         return [f"0 vm vm{number} on {node}" for number, node in enumerate(nodes, 1)]
 
     @property
     def next_s(self) -> float:
-        """When it wants to be asked again, in whole milliseconds."""
+        """When `due_lines` should next be called, rounded to milliseconds."""
         undoings = [one.at_s for one in self._undoings]
         more = [] if self._ends else [self._fault_s, self._order_s, self._terms.lasts_s]
         return min([*undoings, *more, self._tidy_s])
 
     def lines(self, at_s: float, seen: Seen) -> list[str]:
-        """What is to be done now."""
+        """Return the lines that are due at `at_s`."""
         if at_s >= self._terms.lasts_s and not self._ends:
             self._begin_to_end(at_s)
         due = [one for one in self._undoings if one.at_s <= at_s]
@@ -124,7 +132,10 @@ class Maker:
         return [f"{at_s:.3f} {words}" for words in said]
 
     def reached(self, at_s: float, seen: Seen) -> list[str]:
-        """What is to be done since a migration has come to its step: each one counts once."""
+        """Return the armed fault if the migration has reached its step.
+
+        Each step of an attempt counts once.
+        """
         move, armed = seen.move, self._armed
         if move is None or (move.attempt, move.step) in self._met:
             return []
@@ -135,20 +146,25 @@ class Maker:
         struck = self._do(armed.deed, at_s, seen, self._victim(armed.role, move))
         return [f"when attempt {move.attempt} at {move.step}: {words}" for words in struck]
 
-    # ---- choosing
+    # ---- random choices
 
     def _rest(self, leases: tuple[float, float], from_s: float) -> float:
         return self._after(from_s, self._random.uniform(*leases))
 
     def _after(self, from_s: float, leases: float) -> float:
-        """In whole milliseconds, and later than `from_s`: as it can be written and read again."""
+        """Return a time after `from_s`, rounded to milliseconds so that it survives a round trip
+        through a script.
+        """
         return round(from_s + leases * self._terms.lease_s + 0.001, 3)
 
     def _chosen(self, deeds: Sequence[Deed]) -> Deed:
         return self._random.choices(deeds, [one.often for one in deeds])[0]
 
     def _fault(self, at_s: float, seen: Seen) -> list[str]:
-        """At once, or armed for a step; one that has waited too long strikes now."""
+        """Inject a fault now or arm it for a step.
+
+        An armed fault that has timed out is injected now.
+        """
         armed = self._armed
         if armed is not None:
             if at_s < armed.until_s:
@@ -169,7 +185,9 @@ class Maker:
         return ends.get(role) or self._random.choice(others or [move.source])
 
     def _do(self, deed: Deed, at_s: float, seen: Seen, victim: str = "") -> list[str]:
-        """The deed in words, if it is legal now; what undoes it follows in time."""
+        """Return the action's command and schedule its undo, or return nothing if it is not allowed
+        now.
+        """
         names = self._names(deed, seen, victim)
         if names is None or not self._may(deed, names, seen):
             return []
@@ -181,7 +199,7 @@ class Maker:
         return [does]
 
     def _names(self, deed: Deed, seen: Seen, victim: str) -> dict[str, str] | None:
-        """Whom it strikes; None if there is nobody."""
+        """Choose values for the placeholders. Return None if the action has no possible target."""
         nodes, names = self._terms.nodes, dict[str, str]()
         if deed.does == "cancel":
             return names if seen.move is not None else None
@@ -196,10 +214,12 @@ class Maker:
         names["PEER"] = self._random.choice([one for one in nodes if one != names["NODE"]])
         return names
 
-    # ---- the budget
+    # ---- the fault budget
 
     def _may(self, deed: Deed, names: dict[str, str], seen: Seen) -> bool:
-        """Nothing is struck twice, and the others keep more than half of all votes."""
+        """Return whether the target has no fault yet, and the remaining voters would keep
+        quorum.
+        """
         if not deed.strikes:
             return True
         strikes = names.get(deed.strikes, deed.strikes)
@@ -212,20 +232,20 @@ class Maker:
 
     @property
     def _hurts_san(self) -> bool:
-        """One that sleeps or is gone cannot be told whom to serve no more."""
+        """Whether a SAN fault is active. A paused or killed SAN cannot be told to cut a path."""
         return any(SAN in one.words.split() for one in self._undoings)
 
-    # ---- the end
+    # ---- winding down
 
     def _begin_to_end(self, at_s: float) -> None:
-        """All heals, in another order than it was broken."""
+        """Stop injecting faults, and heal the active ones soon and in random order."""
         self._ends, self._armed = True, None
         for one in self._undoings:
             one.at_s = min(one.at_s, self._rest((0.0, HEALED_WITHIN_LEASES), at_s))
         self._tidy_s = self._after(at_s, 2 * HEALED_WITHIN_LEASES)
 
     def _tidied(self, seen: Seen) -> Iterator[str]:
-        """What was to be undone and was refused, and VMs that nobody has turned off."""
+        """Yield commands that repeat refused undo commands and start VMs that are off."""
         pending = {one.words for one in self._undoings}
         words = itertools.chain(
             (f"start-node {node}" for node in seen.stopped),
@@ -237,7 +257,7 @@ class Maker:
 
 
 def has_quorum(terms: Terms, away: set[str], seen: Seen) -> bool:
-    """Whether the members that are not away hold more than half of all votes."""
+    """Return whether the members outside `away`, with the witness, hold a majority of the votes."""
     left = [node for node in terms.nodes if node in seen.members and node not in away]
     if terms.mode == "DiskOnly":
         return bool(left) and WITNESS not in away

@@ -1,4 +1,4 @@
-"""A schedule as the director of a real lab: the same deeds, at the same times or steps."""
+"""Replay of a schedule on a live lab: the same commands at the same times or migration steps."""
 
 from lab.chaos.schedule import Schedule, line_of
 from lab.chaos.seen import Seen
@@ -7,7 +7,7 @@ from lab.scenarios.triggers import Trigger
 
 
 class Replay:
-    """`lines` at `next_s`, and whenever a migration has come to a step, until `is_over`."""
+    """A `CommandSource` that returns the lines of a schedule."""
 
     def __init__(self, schedule: Schedule) -> None:
         self._timed: list[tuple[float, str]] = []
@@ -19,7 +19,7 @@ class Replay:
                 case Trigger((Reached() as step,)):
                     self._at_steps.setdefault(step, []).append(text)
                 case _:
-                    raise ValueError(f"nobody can say when this is to be done: {text}")
+                    raise ValueError(f"cannot replay a line with this trigger: {text}")
         self.is_over = not self._timed
         self.healed_s = max((when_s for when_s, _ in self._timed), default=0.0)
 

@@ -1,5 +1,5 @@
-"""A schedule of chaos as text: a scenario that `hvlab play` takes, made line by line and cut down
-by whoever looks for the few lines that matter.
+"""A chaos schedule: a scenario script for `hvlab play`, kept as lines so that it can be built
+incrementally and shrunk.
 """
 
 import re
@@ -10,14 +10,14 @@ from lab.scenarios.history import healings
 from lab.scenarios.script import Line, Script, parse, read_line
 from protocol.names import QuorumMode
 
-SAID_BEFORE = ("with", "anywhere", "expect")
+SAID_BEFORE = ("with", "any-node", "anywhere", "expect")
 SEED = re.compile(r"\bseed [0-9]+")
 CAME = "  # came at "
 
 
 @dataclass(frozen=True, slots=True)
 class Schedule:
-    """`head`: what the lab is made of, and what is promised; `lines`: what is done, and when."""
+    """`head` holds the description, settings and expectations; `lines` holds the commands."""
 
     head: tuple[str, ...]
     lines: tuple[str, ...] = ()
@@ -26,7 +26,7 @@ class Schedule:
         return replace(self, lines=tuple(lines))
 
     def with_seed(self, seed: int) -> "Schedule":
-        """The same under other chance, if it names any."""
+        """Return a copy with another seed. A schedule that names no seed is unchanged."""
         return replace(self, head=tuple(SEED.sub(f"seed {seed}", line) for line in self.head))
 
     def text(self) -> str:
@@ -37,18 +37,18 @@ class Schedule:
 
 
 def new_schedule(nodes: int, mode: QuorumMode, volumes: int, more: str) -> Schedule:
-    """Of a lab that is made of this, and in which nothing was done yet."""
+    """Return a schedule without commands for a lab with this configuration."""
     shared = f"volumes {volumes} " if volumes else ""
     return Schedule(
         (
-            "# Whatever breaks, no VM runs twice, and all is well once it has healed.",
+            "# No VM runs twice, and the cluster is healthy once all faults have healed.",
             f"with nodes {nodes} {shared}mode {mode.value} {more}",
         )
     )
 
 
 def read_schedule(text: str) -> Schedule:
-    """Of a script's text; comments on lines of their own go, but for the promise."""
+    """Parse a script into a schedule. Comment lines are dropped, except for the description."""
     head, lines = list[str](), list[str]()
     for number, raw in enumerate(text.splitlines()):
         words = raw.partition("#")[0].split()
@@ -60,19 +60,24 @@ def read_schedule(text: str) -> Schedule:
 
 
 def line_of(text: str, number: int = 1) -> Line:
-    """A line as players of scenarios have it."""
+    """Parse one line of a schedule."""
     when, rest = text.partition("#")[0].split(maxsplit=1)
     return read_line(when, rest.strip(), number)
 
 
 def timed(text: str, at_s: float) -> str:
-    """A line that waited for its moment, with when that came."""
+    """Append to a triggered line a comment with the time at which it fired.
+
+    Timed lines are unchanged.
+    """
     return text if text[0].isdecimal() else f"{text}{CAME}{at_s:.6f} s"
 
 
 def at_times(lines: Iterable[str], slower: float = 1.0) -> Iterator[str]:
-    """The same lines, each at the time at which its moment came: what comes before may be left out
-    then, and attempts have other numbers. `slower`: on clocks that are so many times as slow.
+    """Convert triggered lines to timed ones, using the times at which they fired.
+
+    Earlier lines can then be removed even though that renumbers the attempts. All times are
+    multiplied by `time_scale`.
     """
     for text in lines:
         line, came = line_of(text), text.partition(CAME)[2].removesuffix(" s")
@@ -84,8 +89,10 @@ def at_times(lines: Iterable[str], slower: float = 1.0) -> Iterator[str]:
 
 
 def in_groups(lines: Sequence[str]) -> Iterator[tuple[int, ...]]:
-    """Places of lines that belong together: what breaks something, and what heals it. Without its
-    end a fault would say nothing of a cluster that is to be well again.
+    """Yield the indexes of lines that must be removed together: a fault and the command that heals
+    it.
+
+    A cluster cannot be expected to recover from a fault that is never healed.
     """
     words = [line_of(line).words for line in lines]
     taken = set[int]()
@@ -101,8 +108,9 @@ def in_groups(lines: Sequence[str]) -> Iterator[tuple[int, ...]]:
 
 
 def healed(lines: Sequence[str], at_s: float) -> Iterator[str]:
-    """The lines, and at that time the end of all that had none: a run that was broken off heals
-    nothing, and whoever plays it again wants to see that all is well without the bug.
+    """Yield the lines, then commands at `at_s` that heal the faults that are still active.
+
+    A failed run stops without healing them, but its replay must pass once the bug is fixed.
     """
     yield from lines
     for group in in_groups(lines):

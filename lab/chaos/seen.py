@@ -1,4 +1,4 @@
-"""How a cluster stands, as far as it matters for what may be done to it."""
+"""The cluster state that the chaos generator needs to choose its next command."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 @dataclass(frozen=True, slots=True)
 class Move:
-    """A migration that is not over, and the step that it is at."""
+    """A migration in progress and its current step."""
 
     attempt: int
     source: str
@@ -16,23 +16,23 @@ class Move:
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """One look at a cluster, simulated or not."""
+    """A snapshot of a simulated or live cluster."""
 
     members: frozenset[str] = frozenset()
-    """Of the view that holds; nobody while none does."""
+    """The members of the newest view; empty while it is not committed."""
 
     owners: Mapping[str, str] = field(default_factory=dict)
-    """Of each VM that shall run, its node."""
+    """The owner of each VM that should be running."""
 
     off: tuple[str, ...] = ()
-    """VMs that are off, or have failed too often."""
+    """VMs that are off or have failed too often."""
 
     paused: tuple[str, ...] = ()
     stopped: tuple[str, ...] = ()
-    """Nodes that an operator has paused, or whose service he has stopped."""
+    """Nodes whose cluster service an operator has stopped."""
 
     redirected: tuple[str, ...] = ()
-    """Volumes that an operator has everybody use through their owners."""
+    """Volumes that an operator has put into redirected mode."""
 
     move: Move | None = None
-    """The newest one."""
+    """The newest migration, if it is in progress."""

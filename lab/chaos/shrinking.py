@@ -1,4 +1,4 @@
-"""The few deeds that matter, of the many after which something broke."""
+"""Shrinking of a failing schedule to the few commands that cause the failure."""
 
 import math
 from collections.abc import Awaitable, Callable, Iterable, Sequence
@@ -10,19 +10,19 @@ from lab.scenarios.script_checks import mistake
 
 T = TypeVar("T")
 HEALED_AFTER_S = 30.0
-"""How long after something broke all is healed, in schedules that are played again."""
+"""In a replay, faults that are still active are healed this long after the original failure."""
 
 TroubleOf = Callable[[Schedule], Awaitable[str]]
-"""Plays a schedule and says what came of it; empty if all was well."""
+"""Replays a schedule and returns its failure text, which is empty if it passed."""
 
 
 async def least(
     items: Sequence[T], is_enough: Callable[[tuple[T, ...]], Awaitable[bool]]
 ) -> tuple[T, ...]:
-    """Fewer items that are enough, too; no single one of them can be left out.
+    """Return a subset for which `is_enough` holds and from which no single item can be removed.
 
-    Delta debugging (Zeller and Hildebrandt, Simplifying and Isolating Failure-Inducing Input,
-    2002), of which only the half is needed that leaves parts out.
+    This is delta debugging (Zeller and Hildebrandt, Simplifying and Isolating Failure-Inducing
+    Input, 2002), testing complements only.
     """
     enough, parts = tuple(items), 2
     while len(enough) > 1:
@@ -40,18 +40,17 @@ async def least(
 
 
 def kind_of(trouble: str) -> str:
-    """What has to come of a schedule if it is to count as the same trouble."""
+    """Return the key by which two failures count as the same."""
     return NOT_WELL if trouble.startswith(NOT_WELL) else cause(trouble)
 
 
 async def smallest(
     life: Life, trouble_of: TroubleOf, tries: int, chances: int = 1
 ) -> Schedule | None:
-    """The least schedule that ends like this life, as far as so many tries go. None if the very
-    same schedule does not.
+    """Return the smallest schedule found in `tries` replays that fails in the same way as `result`.
 
-    Whatever is left out changes all that comes by chance. So fewer lines are enough if one of some
-    `chances` breaks the same.
+    Return None if the full schedule does not reproduce the failure. Removing a line changes all
+    later random draws, so a candidate is accepted if it fails with any of `seeds` seeds.
     """
     kind, left, found = kind_of(life.trouble), tries, read_schedule(life.schedule)
     found = found.with_lines(healed(found.lines, life.played_s + HEALED_AFTER_S))

@@ -1,4 +1,4 @@
-"""Chaos in simulated time: many short lives of labs, each from a seed of its own."""
+"""Chaos in simulation: many short runs, each with its own seed."""
 
 import math
 import traceback
@@ -18,10 +18,10 @@ from lab.simulation.storage.volume_operators import begin_anew
 from protocol.names import AttemptId, QuorumMode, Step
 
 LIFE_S = 600.0
-"""How long one lab is hurt."""
+"""The maximum time for which one run injects faults."""
 
 CODED_EVERY = 10
-"""In every tenth lab each message becomes bytes on its way."""
+"""In every tenth run, each message is encoded and decoded in transit."""
 
 MADE_OF = (
     *[(3, QuorumMode.NODE_MAJORITY, 0)] * 3,
@@ -31,23 +31,23 @@ MADE_OF = (
     (3, QuorumMode.DISK_ONLY, 0),
     *[(3, QuorumMode.NODE_MAJORITY, 2)] * 2,
 )
-"""How many nodes, how votes are counted, and how many volumes all share."""
+"""The lab configurations to choose from: nodes, quorum mode and shared volumes."""
 
 STEPS = tuple(step.value for step in list(Step)[1:] if step is not Step.PULL)
-"""All at which a migration can be hurt; its usual policy has no S14."""
+"""The migration steps at which faults are injected. The default policy has no post-copy (S14)."""
 
 MAX_S = 3600.0
-"""A life that does not end by then has a maker that finds no end."""
+"""A limit for runs whose generator never finishes."""
 
 
 def head_of(seed: int) -> Schedule:
-    """What the lab of a seed is made of."""
+    """Return an empty schedule with the lab configuration of this seed."""
     nodes, mode, volumes = Random(f"{seed}/made of").choice(MADE_OF)
-    return new_schedule(nodes, mode, volumes, f"grace 20 weather rough seed {seed}")
+    return new_schedule(nodes, mode, volumes, f"grace 20 noise on seed {seed}")
 
 
 class SimChaos:
-    """One life."""
+    """One simulated chaos run."""
 
     def __init__(self, seed: int, lasts_s: float = LIFE_S) -> None:
         self.seed, self.schedule = seed, head_of(seed)
@@ -66,7 +66,7 @@ class SimChaos:
         self._has_news = False
 
     def play(self) -> Life:
-        """Until it has ended well, or a promise is broken."""
+        """Run until the cluster is healthy again or an invariant is violated."""
         trouble = ""
         try:
             self._begin()
@@ -91,7 +91,7 @@ class SimChaos:
 
     @property
     def text(self) -> str:
-        """What was done so far, as a scenario."""
+        """The commands so far, as a script."""
         return self.schedule.with_lines(self._lines).text()
 
     def _begin(self) -> None:
@@ -115,7 +115,7 @@ class SimChaos:
             self.cluster.world.at(self._began_s + next_s, self._ask, next_s)
 
     def _ask(self, at_s: float) -> None:
-        """The maker's time has come, if it has not wanted to be asked sooner."""
+        """Execute the due lines, unless this timer was superseded by an earlier one."""
         if at_s != self._asks_s:
             return
         self._asks_s = math.inf
@@ -129,7 +129,9 @@ class SimChaos:
         self._has_news = True
 
     def _look(self) -> None:
-        """As a trigger of a scenario does, so that a schedule can be played again."""
+        """Handle new migration steps at the same point as a scenario trigger would, so that a
+        replay is identical.
+        """
         self._looked()
         if self._has_news and not self.maker.is_over:
             self._has_news = False
@@ -143,7 +145,7 @@ class SimChaos:
 
 
 def seen(cluster: SimCluster) -> Seen:
-    """How it stands at this moment."""
+    """Return a snapshot of the cluster."""
     vms, view = cluster.checker.vms, cluster.checker.view
     nodes = [row.value for row in cluster.truth.range("node/") if row.value]
     members = view["members"] if view is not None and view["held"] else ()
@@ -172,15 +174,18 @@ def _move(cluster: SimCluster) -> Move | None:
 
 
 def ended(story: Story) -> str:
-    """What is wrong with how it came to rest; Violation if a guest has read what it must not."""
+    """Let the cluster settle and return the failure text, which is empty if it is healthy.
+
+    Raises Violation if a guest read invalid data.
+    """
     begin_anew(story.cluster)
     last = story.end().splitlines()[-1][9:]
     story.cluster.disk_history.check()
-    return "" if last == WELL else f"{NOT_WELL} in the end: {last}"
+    return "" if last == WELL else f"{NOT_WELL} at the end: {last}"
 
 
 def told(broken: Exception) -> str:
-    """A promise that was broken says so itself; of anything else one wants to know where."""
+    """Return the message of a violation, or the end of the traceback of any other exception."""
     if isinstance(broken, Violation):
         return str(broken)
     return "".join(traceback.format_exception(broken)[-4:]).rstrip()
@@ -191,7 +196,7 @@ def lived(seed: int, lasts_s: float = LIFE_S) -> Life:
 
 
 def replayed(schedule: Schedule, seed: int | None = None) -> Life:
-    """The life of a schedule that is played again."""
+    """Replay a schedule in simulation."""
     script = schedule.script()
     story, trouble = Story(script, seed, is_coded=False), ""
     try:

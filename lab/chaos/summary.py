@@ -1,6 +1,4 @@
-"""What came of chaos as people and scripts read it: counts, rates and times, with how far they can
-be trusted.
-"""
+"""The summary of a chaos campaign: counts, rates and times with 95 % confidence intervals."""
 
 from collections.abc import Callable, Sequence
 from functools import reduce
@@ -9,9 +7,11 @@ from typing import Any
 
 from lab.chaos.intervals import Estimate, percentile, rate, share
 from lab.chaos.life import Life, Tally
+from lab.scenarios.aliases import OLD_VERBS
 from lab.scenarios.conditions import Unit, said
 from lab.scenarios.played import worst
 from protocol.names import Outcome
+from protocol.units import plural
 
 PERCENTILES = (0.5, 0.95, 0.99)
 CAUSES_SHOWN = 10
@@ -19,7 +19,10 @@ HOUR_S = 3600.0
 
 
 def figures(lives: Sequence[Life]) -> dict[str, Any]:
-    """For `--json`. An estimate is its value, and the bounds of 95 %."""
+    """Return the data for `--json`.
+
+    Each estimate is a list of value, lower bound and upper bound.
+    """
     tally = reduce(add, (life.tally for life in lives), Tally())
     hours = sum(life.played_s for life in lives if not life.trouble) / HOUR_S
     began = tally.outcomes.total()
@@ -58,12 +61,14 @@ def _data(estimate: Estimate | None) -> list[float | None] | None:
 
 
 def told(data: dict[str, Any]) -> list[str]:
-    """The same figures, a line each."""
-    deeds = ", ".join(f"{name} {count}" for name, count in data["deeds"].items())
+    """Format the result of `summarize` for a terminal."""
+    deeds = ", ".join(
+        f"{OLD_VERBS.get(name, name)} {count}" for name, count in data["deeds"].items()
+    )
     lines = [
-        f"{data['lives']} labs were hurt, {data['minutes']:g} minutes in all: {deeds}",
-        f"migrations  {data['migrations']}, {_count(data['migrations_per_hour'])} an hour,"
-        f" completed {_share(data['completed'])}",
+        f"{plural(data['lives'], 'run')}, {data['minutes']:g} min in total: {deeds}",
+        f"migrations  {data['migrations']}, {_count(data['migrations_per_hour'])} per hour, "
+        f"completed {_share(data['completed'])}",
     ]
     aborted = list(data["aborted"].items())
     lines += [
@@ -73,14 +78,18 @@ def told(data: dict[str, Any]) -> list[str]:
     if rest := sum(one["count"] for _, one in aborted[CAUSES_SHOWN:]):
         lines.append(f"  {rest:>6} for other reasons, see --json")
     lines += [
-        f"failovers   {data['failovers']}, {_count(data['failovers_per_hour'])} an hour",
+        f"failovers   {data['failovers']}, {_count(data['failovers_per_hour'])} per hour",
         f"blackout    {_times(data['blackout_s'])}",
-        f"repair      {_times(data['repair_s'])}",
-        f"all well    {_times(data['settled_s'])} after the last fault had healed",
+        f"restart     {_times(data['repair_s'])}",
+        f"recovery    {_times(data['settled_s'])} after the last fault healed",
     ]
-    lines += [f"broken: seed {one['seed']}: {one['what']}" for one in data["broken"]]
+    lines += [f"failed: seed {one['seed']}: {one['what']}" for one in data["broken"]]
     lines += [f"inconclusive: seed {one['seed']}: {one['why']}" for one in data["inconclusive"]]
-    return [*lines, f"{data['verdict']}: {len(data['broken'])} of {data['lives']} broke a promise"]
+    return [
+        *lines,
+        f"{data['verdict']}: {len(data['broken'])} of {plural(data['lives'], 'run')} violated an "
+        "invariant",
+    ]
 
 
 def _count(found: list[float | None] | None) -> str:
@@ -102,7 +111,7 @@ def _times(found: dict[str, list[float | None] | None]) -> str:
 
 
 def _estimate(found: list[float | None] | None, write: Callable[[float], str]) -> str:
-    """As `3.1 (2.9 to 3.4)`; a question mark is a bound that so few do not tell."""
+    """Format an estimate as `3.1 (2.9 to 3.4)`, with `?` for a bound that needs more samples."""
     if found is None:
         return "?"
     value, low, high = ("?" if one is None else write(one) for one in found)

@@ -66,11 +66,11 @@ def standard_form(words: Sequence[str]) -> list[str]:
 
 
 def spellings(command: str) -> tuple[str, ...]:
-    """Return the spellings of a command in standard form, the oldest first."""
+    """Return the spellings of a command in standard form, that form first."""
     words = command.split()
     old_verbs = {new: old for old, new in OLD_VERBS.items()}
     at = 1 if len(words) == 3 and words[0] == "heal" and words[1] in NAMED_CUTS else 0
-    found = [[*words[:at], old_verbs.get(words[at], words[at]), *words[at + 1 :]], words]
+    found = [words, [*words[:at], old_verbs.get(words[at], words[at]), *words[at + 1 :]]]
     found += [[verb, *words[1:]] for verb, meaning in SYNONYMS.items() if meaning == words[0]]
     found += filter(None, (_rewrite(words, full, short) for short, full in SHORTHANDS.items()))
     return tuple(dict.fromkeys(" ".join(one) for one in found))

@@ -1,4 +1,4 @@
-"""What a script says of a cluster: conditions, which triggers wait for and expectations demand."""
+"""Conditions on a cluster, which triggers wait for and expectations assert."""
 
 import enum
 import operator
@@ -25,20 +25,23 @@ STEPS = tuple(step.value for step in Step)
 
 
 class Unit(enum.Enum):
-    """How the bound of a figure is written."""
+    """The unit of a metric. The value describes its syntax for error messages."""
 
     COUNT = "a number, such as 3"
-    SHARE = "a share, such as 40%"
-    TIME = "a time, such as 200ms or 30s"
+    SHARE = "a percentage, such as 40%"
+    TIME = "a duration, such as 200ms or 30s"
 
 
 Figures = Mapping[str, Unit]
-"""Which figures may be compared, and how their bounds are written."""
+"""The metrics that may be compared, and the unit of each."""
 
 
 @dataclass(frozen=True, slots=True)
 class Comparison:
-    """A figure beside a bound, as in `blackout < 200ms`; times in seconds, shares from 0 to 1."""
+    """A metric compared with a bound, as in `blackout < 200ms`.
+
+    Times are in seconds and fractions range from 0 to 1.
+    """
 
     figure: str
     how: str
@@ -47,7 +50,7 @@ class Comparison:
 
 @dataclass(frozen=True, slots=True)
 class Logged:
-    """An event of the log, by its id or by words of its text."""
+    """The event log has an event with this id, or one whose text contains this string."""
 
     what: int | str
 
@@ -59,7 +62,7 @@ class Logged:
 
 @dataclass(frozen=True, slots=True)
 class RunsOn:
-    """The guest of a VM makes steps on a node."""
+    """The guest of a VM is running on this node."""
 
     vm: str
     node: str
@@ -67,7 +70,7 @@ class RunsOn:
 
 @dataclass(frozen=True, slots=True)
 class Ended:
-    """An attempt of a migration has this outcome."""
+    """A migration attempt has ended with this outcome."""
 
     attempt: int
     outcome: str
@@ -75,7 +78,7 @@ class Ended:
 
 @dataclass(frozen=True, slots=True)
 class Reached:
-    """An attempt of a migration is at this step, one of S1 to S14."""
+    """A migration attempt is at this step (a value of `Step`)."""
 
     attempt: int
     step: str
@@ -86,18 +89,21 @@ Condition = Comparison | Logged | RunsOn | Ended | Reached
 
 @dataclass(frozen=True, slots=True)
 class Sight:
-    """What is seen of a cluster at one look; a figure that nobody could measure is not there."""
+    """The cluster state against which conditions are evaluated.
+
+    Metrics that could not be measured are absent.
+    """
 
     figures: Mapping[str, float]
     runs: Places
     events: Sequence[Mapping[str, Any]]
     outcomes: Mapping[int, str | None]
     steps: Mapping[int, Collection[str]] = field(default_factory=dict)
-    """Where each attempt is; of a whole run, where it has been."""
+    """The current step of each attempt or, for a whole run, all steps that it has reached."""
 
 
 def holds(condition: Condition, sight: Sight) -> bool | None:
-    """Whether it is so; None if that cannot be told."""
+    """Evaluate a condition. Return None if its metric was not measured."""
     match condition:
         case Comparison(figure, how, bound):
             value = sight.figures.get(figure)
@@ -113,8 +119,9 @@ def holds(condition: Condition, sight: Sight) -> bool | None:
 
 
 def read_conditions(words: Sequence[str], figures: Figures) -> tuple[tuple[Condition, ...], int]:
-    """Conditions joined by `and`, and how many of the words they take; ValueError names what is
-    none.
+    """Parse conditions joined by `and`. Return them and the number of tokens consumed.
+
+    Raises ValueError on invalid syntax.
     """
     found: list[Condition] = []
     at = 0
@@ -133,27 +140,29 @@ def _condition(words: Sequence[str], figures: Figures) -> tuple[Condition, int]:
             return Logged(int(what) if what.isdecimal() else what), 2
         case ["attempt", number, "at", step, *_] if number.isdecimal():
             if step not in STEPS:
-                raise ValueError(f"no attempt is at {step!r}: {did_you_mean(step, STEPS)}")
+                raise ValueError(f"unknown migration step {step!r}: {did_you_mean(step, STEPS)}")
             return Reached(int(number), step), 4
         case ["attempt", number, outcome, *_] if number.isdecimal():
             if outcome not in OUTCOMES:
-                raise ValueError(f"no attempt is {outcome!r}: {did_you_mean(outcome, OUTCOMES)}")
+                raise ValueError(
+                    f"unknown migration outcome {outcome!r}: {did_you_mean(outcome, OUTCOMES)}"
+                )
             return Ended(int(number), outcome), 3
         case [vm, "on", node, *_]:
             return RunsOn(vm, node), 3
         case [figure, how, bound, *_] if how in COMPARE:
             if figure not in figures:
-                raise ValueError(f"there is no figure {figure!r}: {did_you_mean(figure, figures)}")
+                raise ValueError(f"unknown metric {figure!r}: {did_you_mean(figure, figures)}")
             return Comparison(figure, how, bound_of(bound, figures[figure])), 3
     said = " ".join(words[:3]) or "nothing"
     raise ValueError(
-        f"{said!r} is no condition: write one like {next(iter(figures))} < 3, sql01 on node1,"
-        " event 1135 or attempt 1 completed"
+        f"invalid condition {said!r}: expected one such as {next(iter(figures))} < 3, sql01 on "
+        "node1, event 1135 or attempt 1 completed"
     )
 
 
 def bound_of(word: str, unit: Unit) -> float:
-    """The bound as a number; ValueError says how one of this unit is written."""
+    """Parse a bound in the given unit. Raises ValueError on invalid syntax."""
     try:
         match unit:
             case Unit.COUNT if re.fullmatch("[0-9]{1,9}", word):
@@ -164,11 +173,11 @@ def bound_of(word: str, unit: Unit) -> float:
                 return parse_seconds(word)
     except ValueError:
         pass
-    raise ValueError(f"{word!r} is no bound here: write {unit.value}")
+    raise ValueError(f"invalid bound {word!r}: expected {unit.value}")
 
 
 def said(value: float, unit: Unit) -> str:
-    """A figure as people read it."""
+    """Format the value of a metric for display."""
     match unit:
         case Unit.COUNT:
             return f"{value:g}"

@@ -1,4 +1,4 @@
-"""What must have come of a scenario, and whether it did."""
+"""The `expect` lines of a script: parsing, and checking them against a finished run."""
 
 import enum
 from collections.abc import Mapping, Sequence
@@ -17,6 +17,7 @@ from lab.scenarios.conditions import (
     read_conditions,
     said,
 )
+from protocol.units import plural
 
 BLACKOUT = "blackout"
 CLIENT_GAP = "client-gap"
@@ -30,17 +31,22 @@ OVERALL: Mapping[str, Unit] = {
     "members": Unit.COUNT,
     "running": Unit.COUNT,
 }
-"""Figures of a whole run, which `lab.scenarios.history` measures: the longest blackout of a
-migration that completed, the longest way back of a guest that was lost, the longest time for which
-no guest of a VM made a step, and for which its clients had no answer, the most rounds, guests that
-began anew; at the end members and running VMs.
+"""Metrics of a whole run, computed by `lab.scenarios.history`:
+
+* blackout: the longest blackout of a completed migration;
+* failover: the longest time from the loss of a guest to its restart;
+* gap: the longest time for which a VM did not run;
+* client-gap: the longest time for which a VM's clients got no reply;
+* rounds: the most rounds of any migration;
+* restarts: the number of guest restarts;
+* members, running: the number of members and of running VMs at the end.
 """
 
 NO_FALSE_DOWN = Comparison("false-downs", "=", 0)
 
 
 class Verdict(enum.Enum):
-    """What a run has shown."""
+    """The result of an expectation or of a whole run."""
 
     PASS = "pass"
     FAIL = "fail"
@@ -49,7 +55,7 @@ class Verdict(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class Expectation:
-    """A line `expect`: a condition that must hold of the run, or that must not."""
+    """An `expect` line: a condition that must hold, or with `expect no`, must not."""
 
     words: str
     condition: Condition
@@ -58,7 +64,7 @@ class Expectation:
 
     @property
     def asks_clients(self) -> bool:
-        """Whether it matters how long clients of VMs wait."""
+        """Whether it needs clients that measure the VMs' reply gaps."""
         return self._is_of(CLIENT_GAP)
 
     @property
@@ -71,7 +77,7 @@ class Expectation:
 
 @dataclass(frozen=True, slots=True)
 class Judged:
-    """An expectation, and what was found."""
+    """The verdict on an expectation, and the value that was observed."""
 
     words: str
     verdict: Verdict
@@ -83,18 +89,21 @@ class Judged:
 
 
 def read_expectation(words: Sequence[str], text: str, line: int) -> Expectation:
-    """The expectation of these words; ValueError names the one that is off."""
+    """Parse the tokens after `expect`. Raises ValueError on invalid syntax."""
     if list(words) == ["no", "false", "down"]:
         return Expectation(text, NO_FALSE_DOWN, line=line)
     is_wanted = words[0] != "no"
     conditions, taken = read_conditions(words if is_wanted else words[1:], OVERALL)
     if len(conditions) > 1 or taken + (not is_wanted) < len(words):
-        raise ValueError(f"'expect {text}' says too much: each expectation has a line to itself")
+        raise ValueError(
+            f"unexpected text after the condition in 'expect {text}': write one expectation per "
+            "line"
+        )
     return Expectation(text, conditions[0], is_wanted, line)
 
 
 def judge(expectation: Expectation, sight: Sight) -> Judged:
-    """Compare it with the sight of a whole run; what could not be measured proves nothing."""
+    """Check an expectation against a whole run. An unmeasured metric makes it inconclusive."""
     held = holds(expectation.condition, sight)
     if held is None:
         return Judged(expectation.words, Verdict.INCONCLUSIVE, "there was nothing to measure")
@@ -107,10 +116,13 @@ def _found(condition: Condition, sight: Sight) -> str:
         case Comparison(figure):
             return said(sight.figures[figure], OVERALL.get(figure, Unit.COUNT))
         case Logged():
-            return f"events that are so: {sum(map(condition.is_told_by, sight.events))}"
+            return f"{plural(sum(map(condition.is_told_by, sight.events)), 'matching event')}"
         case RunsOn(vm):
             return f"{vm} runs on {', '.join(sight.runs.get(vm, ())) or 'no node'}"
         case Ended(attempt):
-            return f"attempt {attempt} is {sight.outcomes.get(attempt) or 'not ended'}"
+            return f"attempt {attempt}: {sight.outcomes.get(attempt) or 'not ended'}"
         case Reached(attempt):
-            return f"attempt {attempt} was at {', '.join(sight.steps.get(attempt, ())) or 'none'}"
+            return (
+                f"steps reached by attempt {attempt}: "
+                f"{', '.join(sight.steps.get(attempt, ())) or 'none'}"
+            )

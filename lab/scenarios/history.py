@@ -1,6 +1,6 @@
-"""What became of a lab while a script was played, and the figures that follow from it.
+"""The history of a scenario run, and the metrics computed from it.
 
-All times are seconds since the cluster was formed.
+All times are seconds since the cluster formed.
 """
 
 import itertools
@@ -14,22 +14,22 @@ from lab.scenarios.standing import Standing
 
 JOINED, REMOVED, LEFT, EVICTED = 1062, 1135, 9024, 1011
 COMMITTED = 20418
-"""Events."""
+"""Event ids."""
 
 MEMBERSHIP: Mapping[int, bool] = {JOINED: True, REMOVED: False, LEFT: False, EVICTED: False}
-"""After which a node is a member, or none any more."""
+"""For each membership event, whether the node is a member afterwards."""
 
 Event = Mapping[str, Any]
 
 
 @dataclass(frozen=True, slots=True)
 class Span:
-    """A guest made steps in one process, from its first to its last."""
+    """An interval in which a guest ran without a pause."""
 
     vm: str
     node: str
     copy: str
-    """Which process, for it may stand still and go on."""
+    """Identifies the worker process. One that pauses and resumes has several spans."""
 
     epoch: int
     began_s: float
@@ -38,12 +38,12 @@ class Span:
 
 @dataclass(frozen=True, slots=True)
 class Break:
-    """A VM stood still from the end of a span to the beginning of the next one."""
+    """The interval between two consecutive spans of a VM."""
 
     before: Span
     after: Span
     is_restart: bool
-    """Its guest began anew."""
+    """The guest restarted instead of resuming."""
 
     @property
     def gap_s(self) -> float:
@@ -52,7 +52,7 @@ class Break:
 
 @dataclass(frozen=True, slots=True)
 class Deed:
-    """A line of the script was carried out."""
+    """A script command and the time at which it ran."""
 
     at_s: float
     words: str
@@ -60,7 +60,7 @@ class Deed:
 
 @dataclass(frozen=True, slots=True)
 class Spell:
-    """For how long something was broken or away."""
+    """An interval in which a fault was active or a host was out of service."""
 
     words: str
     hosts: tuple[str, ...]
@@ -70,7 +70,10 @@ class Spell:
 
 @dataclass(frozen=True, slots=True)
 class History:
-    """One run of one script; spans by VM and time, attempts and events as the API shows them."""
+    """One run of a script.
+
+    Spans are sorted by VM and time; events and attempts have the format of the API.
+    """
 
     lasted_s: float
     spans: tuple[Span, ...]
@@ -79,10 +82,10 @@ class History:
     attempts: tuple[Mapping[str, Any], ...]
     end: Standing
     client_gap_s: float | None = None
-    """None where there are no clients: they would have waited while no guest made a step."""
+    """None if the run had no clients. The longest gap between spans is then used instead."""
 
     def sight(self) -> Sight:
-        """The whole run at one look, for what is expected of it."""
+        """Summarize the whole run for checking expectations."""
         outcomes = {attempt["attempt"]: attempt["outcome"] for attempt in self.attempts}
         steps = {attempt["attempt"]: tuple(attempt.get("steps", ())) for attempt in self.attempts}
         return Sight(figures_of(self), self.end.runs, self.events, outcomes, steps)
@@ -97,7 +100,9 @@ def history_since(
     attempts: Iterable[Event],
     end: Standing,
 ) -> History:
-    """A history of what the cluster tells in its own time, in which it was formed at `began_s`."""
+    """Build a history, making event and attempt times relative to `began_s`, when the cluster
+    formed.
+    """
 
     def since(row: Event, *keys: str) -> Event:
         return {**row, **{key: row[key] - began_s for key in keys if row[key] is not None}}
@@ -113,7 +118,7 @@ def history_since(
 
 
 def figures_of(history: History) -> dict[str, float]:
-    """What can be measured in it; a figure of something that never happened is not there."""
+    """Compute the metrics of a run. Those of things that never happened are absent."""
     completed = [one for one in history.attempts if one["outcome"] == "completed"]
     blackouts = [one["blackout_s"] for one in completed if one["blackout_s"] is not None]
     rounds = [len(one["rounds"]) for one in history.attempts if one["rounds"]]
@@ -135,7 +140,7 @@ def figures_of(history: History) -> dict[str, float]:
 
 
 def breaks_of(history: History) -> Iterator[Break]:
-    """Each time that a VM stood still between two spans."""
+    """Yield the interruption between each two consecutive spans of a VM."""
     moved = {(event["vm"], event["epoch"]) for event in history.events if event["id"] == COMMITTED}
     for before, after in itertools.pairwise(history.spans):
         if before.vm == after.vm:
@@ -144,7 +149,7 @@ def breaks_of(history: History) -> Iterator[Break]:
 
 
 def false_downs(history: History) -> Iterator[Event]:
-    """Removals of nodes that nothing was done to since they had joined."""
+    """Yield the removals of nodes that had no fault since they last joined."""
     joined: dict[str, float] = {}
     for event in history.events:
         node, at_s = event["node"], event["at"]
@@ -155,7 +160,7 @@ def false_downs(history: History) -> Iterator[Event]:
 
 
 def _was_hurt(history: History, node: str, since_s: float, until_s: float) -> bool:
-    """Whether something hurt it that had not been healed before `since_s`."""
+    """Return whether a fault was active on the node at any time from `since_s` to `until_s`."""
     return any(
         node in spell.hosts and spell.began_s <= until_s and spell.ended_s >= since_s
         for spell in spells(history)
@@ -163,9 +168,7 @@ def _was_hurt(history: History, node: str, since_s: float, until_s: float) -> bo
 
 
 def spells(history: History) -> Iterator[Spell]:
-    """What the script hurt and took away, each with its end: the line that heals it, or that of the
-    run.
-    """
+    """Yield the period of each fault, which lasts until its heal command or the end of the run."""
     for number, deed in enumerate(history.deeds):
         hosts, ends = _undone_by(standard_form(deed.words.split()))
         if ends:
@@ -174,7 +177,10 @@ def spells(history: History) -> Iterator[Spell]:
 
 
 def healings(words: str) -> tuple[str, ...]:
-    """The commands each of which undoes this one; none if nothing has to be undone."""
+    """Return every spelling of the command that undoes this one, the standard one first.
+
+    The result is empty if there is nothing to undo.
+    """
     match standard_form(words.split()):
         case ["stop", vm]:
             return (f"start {vm}",)
@@ -189,7 +195,10 @@ def _standard(words: str) -> str:
 
 
 def _undone_by(words: Sequence[str]) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Whom a command concerns, and the commands that undo it; of one that hurts nobody, none."""
+    """Return the hosts that a fault command affects and the commands that undo it.
+
+    Both are empty for other commands.
+    """
     match words:
         case ["kill", who]:
             return (who,), (f"restart {who}",)

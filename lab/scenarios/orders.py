@@ -1,4 +1,4 @@
-"""What the words of a script ask of a cluster, as an operator does."""
+"""Translation of a script's operator commands into coordinator requests."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
@@ -43,24 +43,25 @@ from protocol.names import (
 
 @dataclass(frozen=True, slots=True)
 class Stage:
-    """What orders need that scripts leave to the player."""
+    """The request parameters that a script leaves to its runner."""
 
     spec: VmSpec
-    """Of every VM."""
+    """The template for every VM."""
 
     witness_of: Callable[[QuorumMode], Witness | None]
     newest_attempt: Callable[[], AttemptId]
     travel: tuple[tuple[str, Any], ...] = ()
-    """Of every migration, as `MigrateVm` has it."""
+    """The options of every migration, in the form that `MigrateVm` takes."""
 
     volumes: tuple[VolumeName, ...] = ()
-    """On one of which each VM has a disk of `disk_bytes`; none without any."""
+    """Each VM gets a disk of `disk_bytes` on one of these. Without volumes, VMs have no disks."""
 
     disk_bytes: int = 0
 
     def spec_of(self, vm: VmName) -> VmSpec:
-        """The seeds of VMs with disks differ, so that nobody takes the blocks of one for those of
-        another.
+        """Return the spec of a VM.
+
+        VMs with disks get distinct seeds, so that their blocks can be told apart.
         """
         if not self.volumes:
             return self.spec
@@ -71,7 +72,7 @@ class Stage:
 
 
 def order_of(words: Sequence[str], stage: Stage) -> Request | None:
-    """What an operator asks for with these words; None if they are no order to the cluster."""
+    """Return the request for a command, or None if it is not an operator command."""
     words = standard_form(words)
     match words:
         case ["vm", vm, "on", node]:

@@ -1,4 +1,4 @@
-"""What came of scenarios, as verdicts, as data, and as JUnit's XML for those who watch builds."""
+"""Scenario results, and their export as JSON data and JUnit XML."""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
@@ -16,14 +16,17 @@ EXIT_CODES = {Verdict.PASS: DONE, Verdict.FAIL: FAILED, Verdict.INCONCLUSIVE: IN
 
 @dataclass(frozen=True, slots=True)
 class Played:
-    """One script on one fabric. `name` is the path as it was given; seconds are those it took."""
+    """The result of one script on one fabric.
+
+    `name` is the path as given, and `seconds` is wall-clock time.
+    """
 
     name: str
     script: Script
     fabric: str
     judged: tuple[Judged, ...]
     history: History | None
-    """None if it broke off."""
+    """None if the run did not finish."""
 
     log: str
     seconds: float
@@ -46,7 +49,7 @@ class Played:
 
 
 def worst(verdicts: Iterable[Verdict]) -> Verdict:
-    """One failure makes all fail; else one that proves nothing leaves all open."""
+    """Combine verdicts: fail outranks inconclusive, which outranks pass."""
     found = set(verdicts)
     for verdict in (Verdict.FAIL, Verdict.INCONCLUSIVE):
         if verdict in found:
@@ -55,7 +58,10 @@ def worst(verdicts: Iterable[Verdict]) -> Verdict:
 
 
 def as_junit(played: Sequence[Played]) -> str:
-    """A test case for each scenario; what is inconclusive is an error there, and never green."""
+    """Return JUnit XML with one test case per scenario.
+
+    An inconclusive result is reported as an error, so it never passes a build.
+    """
     document = junitparser.JUnitXml("hvlab play")
     for fabric in dict.fromkeys(one.fabric for one in played):
         suite = junitparser.TestSuite(f"scenarios on {fabric}")

@@ -1,4 +1,4 @@
-"""Scripts played whole on one fabric: first in simulated time, then, if asked, on a real lab."""
+"""Execution of whole scripts: first in simulation, then optionally on a live lab."""
 
 import itertools
 import secrets
@@ -29,17 +29,19 @@ from lab.simulation.invariants.votes import Violation
 
 SIMULATED = "simulated"
 TRIES = 3
-"""A migration on a busy machine may be over before anybody sees its steps: then once more."""
+"""On a busy host a migration may finish before its step is observed; the run is then retried."""
 
 NAME_BYTES = 2
 ENDS_WELL = "it ends well"
-"""What is expected of every scenario, and need not be said."""
+"""The implicit expectation of every scenario. The text appears in `hvlab play --json`."""
 
 Note = Callable[[str], None]
 
 
 class Otherwise(LabError):
-    """The real lab did not come to stand as the simulated one; the sentence says how not."""
+    """The live lab did not reach the state that the simulated one did."""
+
+    code = "otherwise"
 
 
 TOO_BUSY = (Missed, Inconclusive)
@@ -47,16 +49,15 @@ TOO_BUSY = (Missed, Inconclusive)
 
 @dataclass(frozen=True, slots=True)
 class Told:
-    """A script, and how the simulation played it."""
+    """A script and its simulated run, which is the reference for a live run."""
 
     path: Path
     played: Played
     standings: Mapping[int, Standing]
     done: tuple[Line, ...]
-    """Its lines as they came."""
+    """The lines in the order in which they ran."""
 
     seed: int
-    """Where chance began."""
 
     @property
     def script(self) -> Script:
@@ -68,12 +69,15 @@ def file_of(path: Path) -> Path:
 
 
 def read(path: Path) -> Script:
-    """The script of that name, or in that folder. BadWords names file and line of what is off."""
+    """Load and validate a script, given its file or its folder.
+
+    The usage error for an invalid script names the file and line.
+    """
     file = file_of(path)
     try:
         text = file.read_text(encoding="utf-8")
     except (OSError, UnicodeDecodeError) as exc:
-        reason = exc.strerror if isinstance(exc, OSError) else "it is not text in UTF-8"
+        reason = exc.strerror if isinstance(exc, OSError) else "it is not UTF-8 text"
         raise LabError(f"cannot read the script {file}: {reason}") from exc
     try:
         script = parse(text)
@@ -85,8 +89,9 @@ def read(path: Path) -> Script:
 
 
 def simulated(path: Path, seed: int | None = None, watched: Watched = unwatched) -> Told:
-    """Play it in simulated time; `watched` is given its cluster before. BadWords names file and
-    line of what cannot be played.
+    """Run a script in simulation. `watched` is called with the cluster before the run starts.
+
+    Raises a usage error if the script is invalid.
     """
     script, began_s = read(path), time.monotonic()
     story, history = Story(script, seed), None
@@ -95,7 +100,7 @@ def simulated(path: Path, seed: int | None = None, watched: Watched = unwatched)
     try:
         log = story.play()
     except Violation as exc:
-        log = "\n".join([*story.log, f"broken: {exc}", ""])
+        log = "\n".join([*story.log, f"invariant violated: {exc}", ""])
         judged = (Judged(ENDS_WELL, Verdict.FAIL, str(exc)),)
     else:
         history = story.history()
@@ -114,25 +119,28 @@ def judge_all(script: Script, history: History) -> tuple[Judged, ...]:
 
 
 def refuse_what_no_lab_can(told: Told, fabric: Fabric) -> None:
-    """BadWords names file and line of what only the simulation can do, or other fabrics."""
+    """Raise a usage error, with file and line, if the script cannot run on this live fabric."""
     if reason := why_not(told.script) or _disorder(told):
-        who, other = "real lab", SIMULATED
+        who, other = "live lab", SIMULATED
     elif fabric.name == COMPOSE and (reason := why_not_in_containers(told.script)):
-        who, other = "lab of containers", "netns"
+        who, other = "container lab", "netns"
     else:
         return
     raise BadWords(
-        f"{file_of(told.path)}, line {reason.line}: no {who} can play this script: {reason};"
-        f" play it on {other}"
+        f"{file_of(told.path)}, line {reason.line}: this script cannot run on a {who}: {reason}; "
+        f"use --fabric {other}"
     )
 
 
 def _disorder(told: Told) -> Mistake | None:
-    """There a line waits for the one before it."""
+    """Find a line that ran out of order in simulation. A live lab runs lines in file order."""
     in_order = [line for line in told.done if not line.repeats]
     for before, after in itertools.pairwise(in_order):
         if after.number < before.number:
-            why = f"its moment comes after that of line {before.number}: write them in their order"
+            why = (
+                f"it is triggered after line {before.number}: write the lines in the order in "
+                "which they run"
+            )
             return Mistake(after.number, why)
     return None
 
@@ -146,26 +154,30 @@ async def on_processes(
     looks: Mapping[str, Look] | None = None,
     name: str = "",
 ) -> History:
-    """What became of a real lab, which ends as the simulated one does. LabError says what came
-    otherwise; `note` is told where the logs are, too.
+    """Run a script on a live lab, which must pass through the same states as the simulated one.
+
+    `note` receives progress messages and the path of the logs after a failure. Raises Diverged if
+    the states differ, and Inconclusive if every try misses a trigger.
     """
     for _ in range(TRIES):
         try:
             return await _once(told, home, fabric, note, looks, name)
         except Missed as exc:
             missed = exc
-            note(f"once more: {exc}")
-    raise Inconclusive(f"the machine is too busy to tell this story: {missed}")
+            note(f"retrying: {exc}")
+    raise Inconclusive(f"the host is too busy to run this scenario: {missed}")
 
 
 def new_name() -> str:
-    """Of a lab for one script."""
+    """Return a random name for the lab of one script."""
     return f"play-{secrets.token_hex(NAME_BYTES)}"
 
 
 async def judged_on(told: Told, home: Home, fabric: Fabric, note: Note, name: str = "") -> Played:
-    """The same script on a real lab, and what came of what is expected of it. What does not even
-    end in simulated time is not played again. `name`: of the lab, if it is to be known before.
+    """Run a script on a live lab and check its expectations.
+
+    If the simulated run failed an implicit expectation, return that result without starting a lab.
+    Pass `name` to choose the lab's name in advance.
     """
     if any(one.is_off for one in told.played.judged if one.words not in told.script.demands):
         return told.played
@@ -184,7 +196,7 @@ async def judged_on(told: Told, home: Home, fabric: Fabric, note: Note, name: st
     except Otherwise as exc:
         judged = (Judged(ENDS_WELL, Verdict.FAIL, str(exc)),)
     else:
-        as_simulated = Judged(ENDS_WELL, Verdict.PASS, "as in simulated time")
+        as_simulated = Judged(ENDS_WELL, Verdict.PASS, "same as in simulation")
         judged = (as_simulated, *judge_all(script, history))
     text, seconds = "\n".join([*log, ""]), time.monotonic() - began_s
     return Played(told.played.name, script, fabric.name, judged, history, text, seconds)
@@ -213,10 +225,10 @@ async def _once(
 
 
 def fabric_of(name: str) -> Fabric | None:
-    """None is simulated time."""
+    """Return the fabric with this name, or None for the simulation."""
     if name == SIMULATED:
         return None
     if name not in FABRICS:
         known = ", ".join((SIMULATED, *FABRICS))
-        raise UnknownFabric(f"there is no fabric {name!r}: choose one of {known}")
+        raise UnknownFabric(f"unknown fabric {name!r}: choose one of {known}")
     return FABRICS[name]()

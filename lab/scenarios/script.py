@@ -1,6 +1,6 @@
-"""Scripts of scenarios: docs/reference/scenarios.md has the language.
+"""The parser for scenario scripts. The syntax is in docs/reference/scenarios.md.
 
-`lab.scenarios.simulated.runner` plays a script in simulated time, `lab.scenarios.live.runner` on
+`lab.scenarios.simulated.runner` runs a script in simulation, and `lab.scenarios.live.runner` on
 real processes.
 """
 
@@ -18,11 +18,11 @@ STEPS = {step.value: step for step in Step}
 MADE_OF = ("nodes", "volumes", "mode", "coordinator-host", "grace", "personality", "noise", "seed")
 
 WHEN = re.compile(r"""((?:[^":]|"[^"]*")+): *(.+)""")
-"""Conditions, and behind a colon what is done."""
+"""Matches `CONDITIONS: COMMAND`. A colon inside quotes does not end the conditions."""
 
 
 class Mistake(ValueError):
-    """What is off in a script, and in which of its lines, counted from 1."""
+    """An error in a script. `line` counts from 1."""
 
     def __init__(self, line: int, message: str) -> None:
         super().__init__(message)
@@ -31,44 +31,44 @@ class Mistake(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """One command, and when: so many seconds after the lab was formed, at a step, or once the
-    conditions of a trigger hold.
+    """A command and when it runs: in seconds after the cluster formed, at a migration step, or on a
+    trigger.
     """
 
     when: float | Step | Trigger
     words: str
     number: int = 1
-    """Of the file's lines."""
+    """The line number in the file."""
 
     @property
     def command(self) -> list[str]:
-        """The words in standard form, whichever aliases the script uses."""
+        """The tokens in standard form, whichever aliases the script uses."""
         return standard_form(self.words.split())
 
     @property
     def repeats(self) -> bool:
-        """Whether its moment may come more than once, or by chance."""
+        """Whether its trigger has an `every`, `times` or `chance` modifier."""
         return isinstance(self.when, Trigger) and not self.when.is_plain
 
 
 @dataclass(frozen=True, slots=True)
 class Script:
-    """What a script says, line by line."""
+    """A parsed script."""
 
     made_of: Mapping[str, str]
     lines: tuple[Line, ...]
     tells_more: bool
-    """It says what the lab is made of, and wants to be told of views and witnesses, too."""
+    """Whether the log also shows views and the witness's holder. Any `with` line turns this on."""
 
     anywhere: frozenset[str] = frozenset()
-    """VMs whose node is a matter of who was quicker."""
+    """VMs whose placement depends on a race, so that live and simulated runs may differ."""
 
     expected: tuple[Expectation, ...] = ()
     said_at: Mapping[str, int] = field(default_factory=dict)
-    """In which line each word of `made_of` is."""
+    """The line number of each key of `settings`."""
 
     promise: str = ""
-    """What the script says first."""
+    """The comment in the first line."""
 
     @property
     def nodes(self) -> tuple[str, ...]:
@@ -76,34 +76,34 @@ class Script:
 
     @property
     def volumes(self) -> tuple[VolumeName, ...]:
-        """Shared ones, on a SAN; each VM then has a disk on one of them."""
+        """The shared volumes on the SAN. Each VM gets a disk on one of them."""
         count = int(self.made_of.get("volumes", "0"))
         return tuple(VolumeName(f"Volume{number}") for number in range(1, count + 1))
 
     @property
     def seed(self) -> int:
-        """Where its chance in simulated time begins, if nobody says otherwise."""
+        """The default seed of the simulation."""
         return int(self.made_of.get("seed", "0"))
 
     @property
     def steps(self) -> frozenset[Step]:
-        """At which steps something happens."""
+        """The migration steps that trigger a command."""
         of_lines = frozenset(line.when for line in self.lines if isinstance(line.when, Step))
         return of_lines.union(*(trigger.steps for trigger in self.triggers))
 
     @property
     def demands(self) -> frozenset[str]:
-        """What it expects, in its words."""
+        """The text of each `expect` line."""
         return frozenset(one.words for one in self.expected)
 
     @property
     def limits_blackouts(self) -> bool:
-        """Whether it matters how long its migrations stop a guest."""
+        """Whether an expectation bounds the blackout."""
         return any(one.limits_blackouts for one in self.expected)
 
     @property
     def asks_clients(self) -> bool:
-        """Whether clients ask its VMs while it is played."""
+        """Whether clients must send requests to the VMs during the run."""
         return any(one.asks_clients for one in self.expected)
 
     @property
@@ -111,12 +111,12 @@ class Script:
         return tuple(line.when for line in self.lines if isinstance(line.when, Trigger))
 
     def has(self, *words: str) -> bool:
-        """Whether a line begins with these words."""
+        """Return whether any command, in standard form, begins with these tokens."""
         return any(tuple(line.command[: len(words)]) == words for line in self.lines)
 
     @property
     def spares(self) -> tuple[str, ...]:
-        """Who joins, and was not there from the beginning."""
+        """Nodes that the script adds and that are not initial members."""
         added = [" ".join(line.command[1:]) for line in self.lines if _adds(line)]
         return tuple(node for node in dict.fromkeys(added) if node not in self.nodes)
 
@@ -126,7 +126,7 @@ def _adds(line: Line) -> bool:
 
 
 def parse(text: str) -> Script:
-    """Read a script; Mistake names the line that cannot be read, and why."""
+    """Parse a script. Raises ScriptError for the first invalid line."""
     made_of, said_at = {"nodes": "3"}, dict[str, int]()
     lines: list[Line] = []
     expected: list[Expectation] = []
@@ -137,9 +137,12 @@ def parse(text: str) -> Script:
             continue
         try:
             if not raw.replace("\t", " ").isprintable():
-                raise ValueError("there is a character that nobody can see")
+                raise ValueError("the line contains a non-printable character")
             if len(words) == 1:
-                raise ValueError(f"{words[0]!r} stands alone: a line says when, and what is done")
+                raise ValueError(
+                    f"incomplete line {words[0]!r}: expected a time or trigger, followed by a "
+                    "command"
+                )
             match words[0], words[1].strip():
                 case "with", rest:
                     said = _pairs(rest)
@@ -154,33 +157,42 @@ def parse(text: str) -> Script:
         except ValueError as exc:
             raise Mistake(number, str(exc)) from exc
     first = text.partition("\n")[0]
-    promise = first.removeprefix("#").strip() if first.startswith("#") else "It ends well."
+    promise = (
+        first.removeprefix("#").strip()
+        if first.startswith("#")
+        else "The cluster is healthy at the end."
+    )
     return Script(
         made_of, tuple(lines), bool(said_at), frozenset(anywhere), tuple(expected), said_at, promise
     )
 
 
 def read_line(when: str, rest: str, number: int = 1) -> Line:
-    """A line of its first word and the others; ValueError says what is off."""
+    """Parse a command line from its first token and the remainder.
+
+    Raises ValueError on invalid syntax.
+    """
     return Line(*_moment(when, rest), number)
 
 
 def _pairs(rest: str) -> dict[str, str]:
     words = rest.split()
     if len(words) % 2:
-        raise ValueError(f"'with {rest}' lacks a value: each word has one, as in nodes 3")
+        raise ValueError(f"missing value in 'with {rest}': expected pairs such as nodes 3")
     said = dict(map(standard_setting, words[::2], words[1::2]))
     if unknown := sorted(said.keys() - set(MADE_OF)):
-        raise ValueError(f"a lab is not made of {', '.join(unknown)}")
+        raise ValueError(
+            f"unknown setting {', '.join(unknown)}: expected one of {', '.join(MADE_OF)}"
+        )
     return said
 
 
 def _moment(when: str, rest: str) -> tuple[float | Step | Trigger, str]:
-    """When a line is done, and its command."""
+    """Return the time, step or trigger of a line, and its command."""
     if when == "when":
         found = WHEN.fullmatch(rest)
         if found is None:
-            raise ValueError(f"'when {rest}' lacks what is done: write it behind a colon")
+            raise ValueError(f"missing command in 'when {rest}': write it after a colon")
         return read_trigger(_words(found[1])), found[2]
     if when in STEPS:
         return STEPS[when], rest
@@ -188,12 +200,15 @@ def _moment(when: str, rest: str) -> tuple[float | Step | Trigger, str]:
         return float(when), rest
     except ValueError:
         raise ValueError(
-            f"{when!r} is no moment: write seconds, a step such as S6, or when CONDITION:"
+            f"invalid time {when!r}: expected seconds, a step such as S6, or when CONDITION:"
         ) from None
 
 
 def _words(text: str) -> list[str]:
-    """Words, of which those in quotes are one; signs such as < need no spaces."""
+    """Split text into tokens.
+
+    A quoted string is one token, and operators such as < need no spaces.
+    """
     lexer = shlex.shlex(text, posix=True, punctuation_chars="<=>")
     lexer.whitespace_split = True
     return list(lexer)

@@ -1,5 +1,5 @@
-"""Whether a script can be played at all: words that are none, hosts and VMs that nobody has,
-moments that have passed, conditions that can never hold.
+"""Static validation of a script: unknown commands and names, times out of order, and conditions
+that can never hold.
 """
 
 from collections.abc import Iterator, Sequence
@@ -38,27 +38,27 @@ COMMANDS = (
     *("quorum MODE", "weight NODE NUMBER", "set NAME=NUMBER", "force-quorum NODE", "sync"),
     "clock NODE RATE",
 )
-"""Words in capitals stand for others."""
+"""The syntax of each command. Upper-case tokens are placeholders."""
 
 UNDONE = {"restart": ("kill",), "unpause": ("pause", "pause-agent")}
-"""What must have been done before."""
+"""The commands of which one must precede `restart` or `unpause`."""
 
 
 @dataclass
 class _Scene:
-    """What the lines before have brought about."""
+    """The lab's state after the lines that have been checked so far."""
 
     script: Script
     has_witness: bool
     vms: set[str] = field(default_factory=set)
     cuts: set[tuple[str, ...]] = field(default_factory=set)
     hurt: dict[str, str] = field(default_factory=dict)
-    """How each program was killed or frozen that is so still."""
+    """For each program that is currently killed or paused, the verb that did it."""
 
     time_s: float = 0.0
 
     def known(self, sample: str) -> tuple[str, ...]:
-        """What may stand for a word in capitals; nothing if anything may."""
+        """Return the valid values of a placeholder. An empty result allows any value."""
         nodes = (*self.script.nodes, *self.script.spares)
         hosts = (*nodes, *HOSTS_OF_COORDINATORS)
         san = (SAN,) if self.script.volumes else ()
@@ -66,15 +66,15 @@ class _Scene:
             "NODE": nodes,
             "PROGRAM": (*nodes, COORDINATOR, *san),
             "HOST": (*hosts, *san),
-            "VOLUME": self.script.volumes or ("no volume: begin with some, as by 'volumes 1'",),
+            "VOLUME": self.script.volumes or ("no volumes (add 'with volumes 1')",),
             "HOSTS": hosts,
             "MODE": MODES,
-            "VM": tuple(sorted(self.vms)) or ("no VM yet",),
+            "VM": tuple(sorted(self.vms)) or ("no VMs yet",),
         }.get(sample, ())
 
 
 def mistake(script: Script) -> Mistake | None:
-    """The first thing that is off, if anything is."""
+    """Return the first error in the script, or None."""
     return next(_mistakes(script), None)
 
 
@@ -91,25 +91,25 @@ def _mistakes(script: Script) -> Iterator[Mistake]:
 
 
 def _of_lab(script: Script) -> Iterator[tuple[str, str]]:
-    """The word of `with` that is off, and why."""
+    """Yield the key and an error message for each invalid `with` setting."""
     made_of = script.made_of
     if not made_of["nodes"].isdecimal() or not 1 <= int(made_of["nodes"]) <= NODES_MAX:
-        yield "nodes", f"a lab has 1 to {NODES_MAX} nodes, not {made_of['nodes']}"
+        yield "nodes", f"invalid number of nodes {made_of['nodes']!r}: expected 1 to {NODES_MAX}"
         return
     volumes = made_of.get("volumes", "0")
     if not volumes.isdecimal() or int(volumes) > VOLUMES_MAX:
-        yield "volumes", f"a lab has up to {VOLUMES_MAX} shared volumes, not {volumes}"
+        yield "volumes", f"invalid number of volumes {volumes!r}: expected 0 to {VOLUMES_MAX}"
         return
     for key, words in (("mode", MODES), ("personality", PERSONALITIES), ("noise", NOISE)):
         if key in made_of and made_of[key] not in words:
-            yield key, f"{made_of[key]!r} is no {key}: {did_you_mean(made_of[key], words)}"
+            yield key, f"invalid {key} {made_of[key]!r}: {did_you_mean(made_of[key], words)}"
     if not made_of.get("grace", "1").replace(".", "", 1).isdecimal():
-        yield "grace", f"the grace time is a number of seconds, not {made_of['grace']!r}"
+        yield "grace", f"invalid grace period {made_of['grace']!r}: expected a number of seconds"
     if not made_of.get("seed", "0").isdecimal():
-        yield "seed", f"a seed is a whole number, not {made_of['seed']!r}"
+        yield "seed", f"invalid seed {made_of['seed']!r}: expected a whole number"
     homes = (*script.nodes, *HOSTS_OF_COORDINATORS)
     if (home := made_of.get("coordinator-host", homes[0])) not in homes:
-        yield "coordinator-host", f"a coordinator has no home {home!r}: {did_you_mean(home, homes)}"
+        yield "coordinator-host", f"invalid coordinator-host {home!r}: {did_you_mean(home, homes)}"
 
 
 def _of_moment(line: Line, scene: _Scene) -> Iterator[str]:
@@ -118,9 +118,9 @@ def _of_moment(line: Line, scene: _Scene) -> Iterator[str]:
             yield from filter(None, (impossible(one, scene.script) for one in conditions))
         case float(when_s):
             if not 0 <= when_s <= LASTS_S_MAX:
-                yield f"a line is done 0 to {LASTS_S_MAX:g} s after the lab was formed"
+                yield f"the time must be 0 to {LASTS_S_MAX:g} s after the cluster has formed"
             elif when_s < scene.time_s:
-                yield f"{when_s:g} s is in the past: a line before is done at {scene.time_s:g} s"
+                yield f"{when_s:g} s is in the past: an earlier line runs at {scene.time_s:g} s"
             scene.time_s = max(scene.time_s, when_s)
 
 
@@ -133,10 +133,10 @@ def _of_command(command: str, scene: _Scene) -> Iterator[str]:
         verbs = dict.fromkeys(form[0] for form in forms)
         typo = nearest(words[0], [*verbs, *SYNONYMS, *OLD_VERBS])
         near = did_you_mean(words[0], [typo] if typo else verbs)
-        yield f"no such command: {command}: {near}"
+        yield f"unknown command {command!r}: {near}"
     elif form is None:
         right = " or ".join(" ".join(form) for form in meant)
-        yield f"{command!r} is not how it is said: {right}"
+        yield f"invalid command {command!r}: expected {right}"
     else:
         yield from (f"{command!r}: {wrong}" for wrong in _of_words(form, words, scene))
 
@@ -152,12 +152,12 @@ def _of_words(form: Sequence[str], words: Sequence[str], scene: _Scene) -> Itera
         known = scene.known(sample)
         for part in word.split(",") if sample == "HOSTS" else (word,):
             if known and part not in known:
-                yield f"there is no {part!r}: {did_you_mean(part, known)}"
+                yield f"unknown name {part!r}: {did_you_mean(part, known)}"
         number = word.partition("=")[2] if sample == "NAME=NUMBER" else word
         if sample.endswith("NUMBER") and not number.isdecimal():
-            yield f"{number!r} is no number"
+            yield f"invalid number {number!r}"
         if sample == "RATE" and not _is_clock_rate(word):
-            yield f"{word!r} is no rate of a clock: choose {CLOCK_RATES[0]} to {CLOCK_RATES[1]}"
+            yield f"invalid clock rate {word!r}: expected {CLOCK_RATES[0]} to {CLOCK_RATES[1]}"
     yield from _of_course(words, scene)
 
 
@@ -167,7 +167,7 @@ def _is_clock_rate(word: str) -> bool:
 
 
 def _of_course(words: Sequence[str], scene: _Scene) -> Iterator[str]:
-    """Whether the lines before allow it, and what the next ones find."""
+    """Check that the earlier lines allow this command, and apply it to `state`."""
     match words:
         case ["vm", name, *_]:
             scene.vms.add(name)
@@ -178,18 +178,21 @@ def _of_course(words: Sequence[str], scene: _Scene) -> Iterator[str]:
         case ["quorum", mode]:
             scene.has_witness = mode in WITNESS_OF
         case ["witness" | "cut-witness", _] if not scene.has_witness:
-            yield f"there is no witness: begin with one, as by 'mode {QuorumMode.DISK_ONLY.value}'"
+            yield (
+                "the lab has no witness: add a setting such as 'with mode "
+                f"{QuorumMode.DISK_ONLY.value}'"
+            )
         case ["cut", one, other] if SAN in (one, other) and (
             one not in (*scene.script.nodes, *scene.script.spares)
         ):
-            yield f"only nodes have ways to the {SAN}: write 'cut NODE {SAN}'"
+            yield f"only nodes have paths to the SAN: write 'cut NODE {SAN}'"
         case [verb, _] if verb in NAMED_CUTS:
             scene.cuts.add(tuple(words))
         case ["cut" | "isolate" | "partition", *names]:
             scene.cuts.add(tuple(names))
         case ["heal", *names] if tuple(names) not in scene.cuts:
-            yield "nothing was cut by these names before"
+            yield "no earlier line makes a cut with these names"
         case ["kill" | "pause" | "pause-agent" as how, who]:
             scene.hurt[who] = how
         case ["restart" | "unpause" as how, who] if scene.hurt.pop(who, "") not in UNDONE[how]:
-            yield f"no line before has a {' or '.join(UNDONE[how])} that this undoes"
+            yield f"there is no earlier {' or '.join(UNDONE[how])} to undo"

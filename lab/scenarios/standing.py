@@ -1,17 +1,17 @@
-"""How a lab stands at one moment: what the players of a script compare."""
+"""A snapshot of a lab's state, used to compare a live run with the simulated one."""
 
 from collections.abc import Iterable, Mapping, Set
 from dataclasses import dataclass, field, replace
 
 END = -1
-"""Stands for the number of a line behind the last one."""
+"""The line index under which the final state is stored."""
 
 Places = Mapping[str, tuple[str, ...]]
-"""Of each VM that is anywhere, the nodes, in order."""
+"""For each VM that is on any node, the sorted names of those nodes."""
 
 
 def places(found: Iterable[tuple[str, str]]) -> Places:
-    """Of pairs of a VM and a node."""
+    """Group (VM, node) pairs by VM."""
     where: dict[str, list[str]] = {}
     for vm, node in sorted(found):
         where.setdefault(vm, []).append(node)
@@ -20,11 +20,11 @@ def places(found: Iterable[tuple[str, str]]) -> Places:
 
 @dataclass(frozen=True, slots=True)
 class Rows:
-    """What the cluster has written of itself."""
+    """The part of the cluster database that is compared."""
 
     owners: Mapping[str, str] = field(default_factory=dict)
     members: tuple[str, ...] = ()
-    """Of the newest view, if it holds."""
+    """The members of the newest view; empty if it is not committed."""
 
     nodes: tuple[str, ...] = ()
     mode: str = ""
@@ -33,22 +33,24 @@ class Rows:
 
 @dataclass(frozen=True, slots=True)
 class Standing:
-    """How things stand at one moment. It has no times and no epochs, which differ."""
+    """A lab's state at one moment. It omits times and epochs, which differ between runs."""
 
     runs: Places
-    """Where guests make steps."""
+    """Where guests are running."""
 
     copies: Places
-    """Where guests are, running or not."""
+    """Where guests exist, running or not."""
 
     holder: str = ""
-    """The node that the witness names, if one votes."""
+    """The node that holds the witness, if the witness has a vote."""
 
     rows: Rows | None = None
-    """None while nobody can be asked."""
+    """None while no coordinator answers."""
 
     def without_places(self, vms: Set[str]) -> "Standing":
-        """As if nobody knew on which node each of these VMs runs, only that its owner runs it."""
+        """Return a copy that hides which node runs each of these VMs, but not whether its owner
+        runs it.
+        """
 
         def blurred(places: Places) -> Places:
             return {vm: ("?",) * len(at) if vm in vms else at for vm, at in places.items()}
@@ -60,11 +62,11 @@ class Standing:
         return replace(self, runs=blurred(self.runs), copies=blurred(self.copies), rows=rows)
 
     def is_like(self, other: "Standing") -> bool:
-        """The same as the other one, which was simulated, as far as both are known and it matters.
+        """Return whether this live state matches the simulated state `other`.
 
-        Which member holds the witness is a question of who was quicker, and one that was late on a
-        busy machine may hold it without need. And where nothing may run, a view may be on its way
-        that will never hold.
+        Unknown parts and timing-dependent differences are ignored. Any member may hold the witness:
+        that is a race, and on a busy host a delayed node may hold it needlessly. While no guest
+        runs, members are not compared, because a view may be pending that will never commit.
         """
         if (self.runs, self.copies) != (other.runs, other.copies):
             return False

@@ -1,8 +1,7 @@
-"""A run as lanes over one axis of time, as HTML that can be zoomed: the wheel goes nearer, dragging
-moves, a double click shows all again.
+"""A zoomable HTML timeline of a run, with lanes over one time axis.
 
-Where a bar lies follows in CSS from its own time and from what is shown, so the script changes two
-numbers and draws nothing; without it the whole run is shown.
+CSS positions each bar from its own time and the visible range, so the zoom script changes only two
+variables. Without JavaScript the whole run is shown.
 """
 
 import itertools
@@ -13,6 +12,7 @@ from typing import Any
 from lab.bench.plots import BLACKOUT, COLOURS, ROUND
 from lab.bench.templating import render
 from lab.scenarios.history import MEMBERSHIP, History, Span, spells
+from protocol.units import plural
 
 TICKS = 10
 UP, BROKEN, DONE = "#d5d8dc", "#e8a33d", "#555555"
@@ -20,14 +20,14 @@ UP, BROKEN, DONE = "#d5d8dc", "#e8a33d", "#555555"
 
 @dataclass(frozen=True, slots=True)
 class Bar:
-    """Something that lasted, or that happened at one moment."""
+    """An interval on the timeline, or an instant if its duration is 0."""
 
     at_s: float
     lasts_s: float
     colour: str
     text: str
     more: str = ""
-    """What is told where the pointer rests."""
+    """The text of the tooltip."""
 
     @property
     def tooltip(self) -> str:
@@ -39,7 +39,7 @@ Lane = tuple[str, list[Bar]]
 
 
 def time_line(history: History) -> str:
-    """The lanes of one run."""
+    """Render the timeline of one run as an HTML fragment."""
     ticks_s = [history.lasted_s * n / TICKS for n in range(TICKS)]
     return render(
         "scenarios/time_line.html",
@@ -50,7 +50,7 @@ def time_line(history: History) -> str:
 
 
 def lanes_of(history: History) -> Iterator[Lane]:
-    """The script, what it broke, the nodes, and each VM with its migrations."""
+    """Yield the lanes: the script, its faults, the nodes, and each VM with its migrations."""
     yield "script", [Bar(deed.at_s, 0.0, DONE, "", deed.words) for deed in history.deeds]
     for spell in spells(history):
         lasts_s = spell.ended_s - spell.began_s
@@ -60,8 +60,8 @@ def lanes_of(history: History) -> Iterator[Lane]:
         yield node, list(_member(history, node))
     colours = dict(zip(nodes, itertools.cycle(COLOURS), strict=False))
     for vm, spans in itertools.groupby(history.spans, key=lambda span: span.vm):
-        yield f"{vm} belongs to", list(_owners(history, vm, colours))
-        yield f"{vm} runs", [_span(span, colours) for span in spans]
+        yield f"{vm} owner", list(_owners(history, vm, colours))
+        yield f"{vm} running", [_span(span, colours) for span in spans]
         for attempt in history.attempts:
             if attempt["vm"] == vm:
                 yield f"{vm}, attempt {attempt['attempt']}", list(_copying(history, attempt))
@@ -69,12 +69,14 @@ def lanes_of(history: History) -> Iterator[Lane]:
 
 def _span(span: Span, colours: Mapping[str, str]) -> Bar:
     lasts_s, colour = span.ended_s - span.began_s, colours.get(span.node, DONE)
-    more = f"runs on {span.node} under epoch {span.epoch}"
+    more = f"running on {span.node} at epoch {span.epoch}"
     return Bar(span.began_s, lasts_s, colour, span.node, more)
 
 
 def _owners(history: History, vm: str, colours: Mapping[str, str]) -> Iterator[Bar]:
-    """Each epoch from the first event that names it to that of the next."""
+    """Yield one bar per epoch, from the first event of that epoch to the first event of the
+    next.
+    """
     begun = {
         event["epoch"]: event
         for event in reversed(history.events)
@@ -89,7 +91,7 @@ def _owners(history: History, vm: str, colours: Mapping[str, str]) -> Iterator[B
 
 
 def _member(history: History, node: str) -> Iterator[Bar]:
-    """When the node was in the view that held."""
+    """Yield the intervals in which the node was a member of the committed view."""
     since_s: float | None = None
     for event in history.events:
         if event["node"] == node and event["id"] in MEMBERSHIP:
@@ -97,7 +99,7 @@ def _member(history: History, node: str) -> Iterator[Bar]:
                 yield _up(since_s, event["at"], event["text"])
             since_s = event["at"] if MEMBERSHIP[event["id"]] else None
     if since_s is not None:
-        yield _up(since_s, history.lasted_s, f"Node {node} is a member to the end.")
+        yield _up(since_s, history.lasted_s, f"Node {node} remained a member until the end.")
 
 
 def _up(since_s: float, until_s: float, text: str) -> Bar:
@@ -106,7 +108,9 @@ def _up(since_s: float, until_s: float, text: str) -> Bar:
 
 
 def _copying(history: History, attempt: Mapping[str, Any]) -> Iterator[Bar]:
-    """The rounds, which end where the guest was paused, and the blackout."""
+    """Yield the bars of a migration: its pre-copy rounds, which end at the pause, the blackout and
+    the outcome.
+    """
     blackout_s, at_s = attempt["blackout_s"] or 0.0, attempt["asked_at"]
     copied = attempt["rounds"][:-1] if blackout_s else attempt["rounds"]
     end_s = history.lasted_s if attempt["ended_at"] is None else attempt["ended_at"]
@@ -115,7 +119,10 @@ def _copying(history: History, attempt: Mapping[str, Any]) -> Iterator[Bar]:
         at_s = max(at_s, paused_s - sum(map(_seconds, copied)))
         yield Bar(paused_s, blackout_s, BLACKOUT, "", f"blackout: {blackout_s * 1000:.1f} ms")
     for one in copied:
-        text = f"round {one['round']}: {one['pages']} pages, {one['dirty_pages_at_end']} dirty then"
+        text = (
+            f"round {one['round']}: {plural(one['pages'], 'page')} sent, "
+            f"{one['dirty_pages_at_end']:,} dirty at the end"
+        )
         yield Bar(at_s, _seconds(one), ROUND, str(one["round"]), text)
         at_s += _seconds(one)
     said = f"{attempt['outcome'] or 'open'}: {attempt['reason']}".rstrip(": ")
@@ -123,7 +130,7 @@ def _copying(history: History, attempt: Mapping[str, Any]) -> Iterator[Bar]:
 
 
 def _paused_s(history: History, attempt: Mapping[str, Any], end_s: float) -> float:
-    """When the guest made its last step at the source."""
+    """Return when the guest last ran on the source."""
     source = (attempt["vm"], attempt["source"])
     left = [span.ended_s for span in history.spans if (span.vm, span.node) == source]
     return max((at_s for at_s in left if at_s <= end_s), default=end_s)

@@ -1,4 +1,6 @@
-"""When something is done that no clock tells: once conditions hold, every so often, by chance."""
+"""Triggers: `when` lines that fire once their conditions hold, optionally repeatedly or at
+random.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -24,8 +26,8 @@ NOW: Mapping[str, Unit] = {
     "members": Unit.COUNT,
     "running": Unit.COUNT,
 }
-"""Figures of a moment: the round of the newest migration and how much of it was sent, the members
-of the view that holds, the VMs that run.
+"""Metrics of the current moment: the round of the newest migration and the fraction of it that was
+sent, the members of the committed view, and the running VMs.
 """
 
 OF_MIGRATION = frozenset({"round", "sent"})
@@ -34,30 +36,30 @@ MORE: Mapping[str, Unit] = {"every": Unit.COUNT, "times": Unit.COUNT, "chance": 
 
 @dataclass(frozen=True, slots=True)
 class Trigger:
-    """Conditions that hold together, and how often their moment counts."""
+    """Conditions that must hold together, and the modifiers that select which matches fire."""
 
     conditions: tuple[Condition, ...]
     every: int = 1
-    """Every so many times that it comes."""
+    """Fire on every nth match."""
 
     times: int = 1
-    """No more often than that."""
+    """Fire at most this often."""
 
     chance: float = 1.0
 
     @property
     def steps(self) -> frozenset[Step]:
-        """Those of migrations that it waits for."""
+        """The migration steps that it waits for."""
         return frozenset(Step(one.step) for one in self.conditions if isinstance(one, Reached))
 
     @property
     def is_plain(self) -> bool:
-        """The first time that it comes, and never again."""
+        """Whether it fires on the first match and never again."""
         return (self.every, self.times, self.chance) == (1, 1, 1.0)
 
     @property
     def watches_rounds(self) -> bool:
-        """Of the newest migration."""
+        """Whether it depends on the round or progress of the newest migration."""
         return any(
             isinstance(one, Comparison) and one.figure in OF_MIGRATION for one in self.conditions
         )
@@ -72,28 +74,30 @@ class Trigger:
 
 
 def read_trigger(words: Sequence[str]) -> Trigger:
-    """The trigger of these words; ValueError names the one that is off."""
+    """Parse the tokens between `when` and the colon. Raises ValueError on invalid syntax."""
     conditions, taken = read_conditions(words, NOW)
     more = words[taken:]
     said: dict[str, float] = {}
     for key, value in zip(more[::2], [*more[1::2], ""], strict=False):
         if key not in MORE:
-            raise ValueError(f"{key!r} follows no condition: {did_you_mean(key, ('and', *MORE))}")
+            raise ValueError(
+                f"unexpected {key!r} after a condition: {did_you_mean(key, ('and', *MORE))}"
+            )
         said[key] = bound_of(value, MORE[key])
         if not said[key]:
-            raise ValueError(f"'{key} {value}' never comes")
+            raise ValueError(f"'{key} {value}' would never fire: use a value above 0")
     return Trigger(
         conditions, int(said.get("every", 1)), int(said.get("times", 1)), said.get("chance", 1.0)
     )
 
 
 def chance_of(seed: int, line: int) -> Callable[[], float]:
-    """What decides about this line of a script: the same on every fabric, from moment to moment."""
+    """Return the random source of one script line. It yields the same sequence on every fabric."""
     return Random(f"{seed}/triggers/{line}").random
 
 
 class Watch:
-    """Looks out for one trigger. `draw` gives a number from 0 to 1 whenever chance decides."""
+    """The firing state of one trigger. `draw` returns a random number from 0 to 1 for `chance`."""
 
     def __init__(self, trigger: Trigger, draw: Callable[[], float]) -> None:
         self.trigger = trigger
@@ -103,7 +107,10 @@ class Watch:
         self._held = False
 
     def comes(self, sight: Sight) -> bool:
-        """Whether it is to be done now. A state counts when it begins, each event by itself."""
+        """Process an observation and return whether the trigger fires.
+
+        Conditions on state match when they become true. Conditions on events match once per event.
+        """
         trigger = self.trigger
         if self.done == trigger.times:
             return False

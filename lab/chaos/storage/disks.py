@@ -1,4 +1,4 @@
-"""The entries of ledgers on the LUNs of a lab, found by looking at every block of their files."""
+"""A scan of a lab's LUN images for ledger entries."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -13,7 +13,10 @@ LUN_BLOCK_BYTES = 512
 
 
 def entries_on(path: Path, lun: int, entry_bytes: int) -> Iterator[EntryFound]:
-    """Every whole entry, whatever file it is in: no file system is asked."""
+    """Yield every entry with a valid checksum.
+
+    The scan reads raw blocks and bypasses the file system.
+    """
     whole = path.stat().st_size // entry_bytes
     blocks = np.memmap(path, np.uint8, "r", shape=(whole, entry_bytes))
     firsts = blocks.view(np.uint64)[:, 0]

@@ -1,8 +1,9 @@
-"""Joins what a SAN logged with what lies on its disks and what guests were told, after the fact.
+"""Offline checks of the SAN's log against the disks' contents and the writes acknowledged to
+guests.
 
-Nobody who was hurt is asked: the san's log says who wrote what in which order and who was
-registered then, the disks hold the entries of ledgers, and the workers' shared memory held how many
-entries each guest had counted. Pure: lists in, findings out.
+No evidence comes from a node's agent, which may have been faulted. The SAN's log gives the order of
+writes and the registered keys, the disks hold the ledger entries, and the workers' shared memory
+gave the number of acknowledged entries. This module performs no I/O.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -15,7 +16,7 @@ from san.io.evidence import KeysSeen, Kind, Seen, WriteSeen
 
 @dataclass(frozen=True, slots=True)
 class EntryFound:
-    """One entry of a ledger, as it lies on a LUN. `xxh64` is of its blocks."""
+    """A ledger entry found on a LUN. `xxh64` is the hash of its blocks."""
 
     owner: int
     sequence: int
@@ -29,7 +30,7 @@ class EntryFound:
 
 @dataclass(frozen=True, slots=True)
 class Owned:
-    """A disk came online under `epoch` at a life whose keys begin with `life`."""
+    """A disk came online at `epoch` on the node incarnation whose keys begin with `key_prefix`."""
 
     lun: int
     epoch: int
@@ -38,7 +39,7 @@ class Owned:
 
 @dataclass(frozen=True, slots=True)
 class Findings:
-    """What is wrong, and what could not be said."""
+    """The violations found, and the reasons why the check is inconclusive."""
 
     wrong: tuple[str, ...]
     unknown: tuple[str, ...]
@@ -58,8 +59,11 @@ def judged(
     window: int,
     head_blocks: int,
 ) -> Findings:
-    """`counted`: by ledger, the most entries that its guest was seen to have counted. `window`:
-    how many may be on disk beyond those. `head_blocks`: of a LUN, where its owner signs.
+    """Run all checks.
+
+    `acknowledged` gives for each ledger the highest number of acknowledged entries that was
+    observed, and `window` how many more may be on disk. `head_blocks` is the size of the LUN's
+    header, where the owner writes its signature.
     """
     wrong = [*unregistered(log), *owners_out_of_turn(log, owners, head_blocks)]
     unknown = []
@@ -73,16 +77,18 @@ def judged(
         wrong += late
         unknown += missing
         if ledger not in counted:
-            unknown.append(f"nobody saw how many entries ledger {ledger:x} had counted")
+            unknown.append(
+                f"the number of acknowledged entries of ledger {ledger:x} was not observed"
+            )
     if not any(isinstance(seen, KeysSeen) for seen in log):
-        unknown.append("the san's log names no registrations")
+        unknown.append("the SAN's log has no registrations")
     if not any(counted.values()):
-        unknown.append("no guest has counted a single entry")
+        unknown.append("no guest had an entry acknowledged")
     return Findings(tuple(wrong), tuple(unknown))
 
 
 def unregistered(log: Iterable[Seen]) -> list[str]:
-    """Writes by whom the log does not show as registered at that moment, once anybody is."""
+    """Find writes with a key that was not registered at the time. LUNs without keys are skipped."""
     keys: dict[int, set[tuple[str, int]]] = {}
     wrong = []
     for seen in log:
@@ -90,15 +96,15 @@ def unregistered(log: Iterable[Seen]) -> list[str]:
             keys[seen.lun] = set(seen.keys)
         elif keys.get(seen.lun) and (seen.writer, seen.key) not in keys[seen.lun]:
             wrong.append(
-                f"LUN {seen.lun} took a write of {seen.writer} at block {seen.lba} with the key"
-                f" {seen.key:016x}, which was not registered (at {seen.at_ns / 1e9:.6f} s)"
+                f"LUN {seen.lun} accepted a write from {seen.writer} at block {seen.lba} with the "
+                f"unregistered key {seen.key:016x} (at {seen.at_ns / 1000000000.0:.6f} s)"
             )
     return wrong
 
 
 def owners_out_of_turn(log: Iterable[Seen], owners: Iterable[Owned], head_blocks: int) -> list[str]:
-    """Whoever signs the head of a LUN has come to own it, in the order of the epochs: a deposed
-    owner that writes there again is out of turn.
+    """Check that only owners write a LUN's header, in epoch order, and never after being
+    replaced.
     """
     wrong = []
     turns: dict[int, list[bytes]] = {}
@@ -114,17 +120,19 @@ def owners_out_of_turn(log: Iterable[Seen], owners: Iterable[Owned], head_blocks
         if later:
             at[seen.lun] = later[0]
         elif wanted:
-            what = "was deposed" if life in wanted else "never owned it"
+            what = "had been replaced as its owner" if life in wanted else "never owned it"
             wrong.append(
-                f"LUN {seen.lun} took a signature of the life {life.hex()}, which {what}"
-                f" (at {seen.at_ns / 1e9:.6f} s)"
+                f"LUN {seen.lun} accepted a signature from incarnation {life.hex()}, which {what} "
+                f"(at {seen.at_ns / 1000000000.0:.6f} s)"
             )
     return wrong
 
 
 def broken_chain(ledger: int, found: Sequence[EntryFound], counted: int, window: int) -> list[str]:
-    """Entries from the first to the last that was counted, each once, each linked to the one
-    before, under epochs that only grow. What is behind may be there or not, within the window.
+    """Check that each acknowledged entry exists once, links to its predecessor and has no lower
+    epoch.
+
+    Up to `window` unacknowledged entries may follow.
     """
     by_number: dict[int, EntryFound] = {}
     wrong = []
@@ -135,18 +143,19 @@ def broken_chain(ledger: int, found: Sequence[EntryFound], counted: int, window:
     for number in range(1, counted + 1):
         here, before = by_number.get(number), by_number.get(number - 1)
         if here is None:
-            wrong.append(f"entry {number} of ledger {ledger:x} was acknowledged and is lost")
+            wrong.append(f"entry {number} of ledger {ledger:x} was acknowledged but is lost")
         elif before is not None and here.link != before.sum:
-            wrong.append(f"entry {number} of ledger {ledger:x} does not follow entry {number - 1}")
+            wrong.append(f"entry {number} of ledger {ledger:x} does not link to entry {number - 1}")
         elif before is not None and here.epoch < before.epoch:
             wrong.append(
-                f"entry {number} of ledger {ledger:x} is of epoch {here.epoch}, after one of"
-                f" epoch {before.epoch}"
+                f"entry {number} of ledger {ledger:x} has epoch {here.epoch}, but the previous "
+                f"one has epoch {before.epoch}"
             )
     last = max(by_number, default=0)
     if last > counted + window:
         wrong.append(
-            f"ledger {ledger:x} has entry {last} on disk, and its guest had counted {counted}"
+            f"ledger {ledger:x} has entry {last} on disk, but the last acknowledged one is "
+            f"{counted}"
         )
     return wrong
 
@@ -154,8 +163,10 @@ def broken_chain(ledger: int, found: Sequence[EntryFound], counted: int, window:
 def epochs_out_of_turn(
     ledger: int, found: Iterable[EntryFound], log: Iterable[Seen]
 ) -> tuple[list[str], list[str]]:
-    """No entry of an older epoch was taken after the first of a newer one, by the san's own order;
-    and entries of which the log knows nothing.
+    """Check in the SAN's log that no entry of an older epoch was accepted after one of a newer
+    epoch.
+
+    Return the violations, and messages for the entries that are missing from the log.
     """
     written: dict[tuple[int, int, int], list[int]] = {}
     for turn, seen in enumerate(log):
@@ -167,7 +178,9 @@ def epochs_out_of_turn(
     for entry in found:
         turns = written.get((entry.lun, entry.lba, entry.xxh64))
         if turns is None:
-            missing.append(f"entry {entry.sequence} of ledger {ledger:x} is in no log of the san")
+            missing.append(
+                f"entry {entry.sequence} of ledger {ledger:x} is missing from the SAN's log"
+            )
             continue
         first[entry.epoch] = min(first.get(entry.epoch, turns[0]), turns[0])
         newest = last.get(entry.epoch, (-1, 0))
@@ -177,7 +190,7 @@ def epochs_out_of_turn(
         newer = [other for other, began in first.items() if other > epoch and began < turn]
         if newer:
             wrong.append(
-                f"the san took entry {sequence} of ledger {ledger:x} under epoch {epoch} after"
-                f" epoch {min(newer)} had begun"
+                f"the SAN accepted entry {sequence} of ledger {ledger:x} at epoch {epoch} after "
+                f"epoch {min(newer)} had begun"
             )
     return wrong, missing

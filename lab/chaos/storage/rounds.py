@@ -24,7 +24,6 @@ from lab.chaos.live_looks import ASK_S
 from lab.chaos.storage.disks import LUN_BLOCK_BYTES, entries_on
 from lab.chaos.storage.evidence import EntryFound, Findings, Owned, judged
 from lab.chaos.storage.watch import Watch
-from lab.cluster import until
 from lab.errors import LabError
 from lab.polling import until
 from lab.scenarios.expectations import Verdict
@@ -32,6 +31,7 @@ from lab.scenarios.live.faults import LiveFaults
 from lab.topology.topology import Topology, parse_topology
 from protocol.disks import key_of_life
 from protocol.names import ClusterId, Incarnation
+from protocol.units import plural
 from san.io.evidence import read_evidence
 
 NODES = ("node1", "node2", "node3")
@@ -63,11 +63,11 @@ def topology() -> Topology:
 
 
 class Refused(Exception):
-    """What was to be done did not come to be, and hurt nothing."""
+    """An operation did not complete, which is not a failure."""
 
 
 class Chaos:
-    """One lab, from its volumes to the verdict."""
+    """One storage chaos run on one lab."""
 
     def __init__(self, lab: CheckedLab, seed: int, note: Callable[[str], None]) -> None:
         self.cluster, self.judge, self.note = lab.cluster, lab.judge, note
@@ -79,7 +79,7 @@ class Chaos:
         self.refused = 0
 
     async def prepare(self) -> None:
-        """Volumes, and a guest with a ledger on each in turn."""
+        """Create the ledger VMs, alternating between the volumes, and wait until they write."""
         for number, (name, seed) in enumerate(self.vms.items()):
             await self.cluster.api.post(
                 "/vms",
@@ -110,7 +110,10 @@ class Chaos:
             self.note(f"round {number} of {count}: {name}, {time.monotonic() - began:.1f} s")
 
     async def until_well(self) -> None:
-        """Every guest counts entries again; LabError with what was seen if one does not."""
+        """Wait until every ledger grows and all nodes and volumes are healthy.
+
+        On timeout, raises LabError with the state of the cluster.
+        """
         before = dict(self.watch.counted)
 
         async def look() -> bool | None:
@@ -119,7 +122,7 @@ class Chaos:
             return True if all(grown) and await self._all_up() else None
 
         try:
-            await until("not every ledger grows again", look, WELL_WITHIN_S)
+            await until("not every ledger resumed growing", look, WELL_WITHIN_S)
         except LabError as exc:
             raise LabError(f"{exc}: {await self._how_it_stands()}") from exc
 
@@ -136,8 +139,8 @@ class Chaos:
                 f"{row['name']} {row['state']} {[way['access'] for way in row['nodes']]}"
                 for row in await self.cluster.api.get("/volumes")
             ]
-            return "; ".join([*vms, *nodes, *volumes, f"counted {self.watch.counted}"])
-        return "the coordinator does not answer"
+            return "; ".join([*vms, *nodes, *volumes, f"acknowledged entries {self.watch.counted}"])
+        return "the coordinator does not respond"
 
     async def _all_up(self) -> bool:
         with contextlib.suppress(ShellError):
@@ -147,7 +150,7 @@ class Chaos:
             return all(row["state"] == "Up" for row in nodes) and set(ways) == {"direct"}
         return False
 
-    # ---- what hurts
+    # ---- faults and operations
 
     def _node(self) -> str:
         return self.random.choice(NODES)
@@ -163,7 +166,7 @@ class Chaos:
         await self.faults.do(repair.split())
 
     async def _kill(self, node: str) -> None:
-        await self._inject(f"kill {node}", self.random.choice([0.0, 1.0, 4.0]), f"revive {node}")
+        await self._inject(f"kill {node}", self.random.choice([0.0, 1.0, 4.0]), f"restart {node}")
 
     async def fail_over(self) -> None:
         await self._kill(self._node())
@@ -172,9 +175,11 @@ class Chaos:
         await self._kill(await self._owner())
 
     async def freeze_owner(self) -> None:
-        """For longer than its lease: it wakes as one who was deposed."""
+        """Pause a volume's owner, usually for longer than its lease, so that it resumes after being
+        replaced.
+        """
         node = await self._owner()
-        await self._inject(f"freeze-node {node}", self.random.uniform(0.5, 6.0), f"thaw {node}")
+        await self._inject(f"pause {node}", self.random.uniform(0.5, 6.0), f"unpause {node}")
 
     async def move_volume(self) -> None:
         volume = f"Volume{self.random.randint(1, VOLUMES)}"
@@ -196,18 +201,20 @@ class Chaos:
         to = self.random.choice([node for node in NODES if node != row["node"]])
         record = await self.cluster.ended(await self.cluster.migrate(vm, to, "full"))
         if record["outcome"] != "completed":
-            raise Refused(f"it {record['outcome']}: {record['reason']}")
+            raise Refused(f"the outcome is {record['outcome']}: {record['reason']}")
 
     async def kill_san(self) -> None:
-        await self._inject("kill san", self.random.uniform(0.0, 1.0), "revive san")
+        await self._inject("kill san", self.random.uniform(0.0, 1.0), "restart san")
 
     async def pause_san(self) -> None:
-        await self._inject("freeze san", self.random.uniform(0.2, 2.0), "thaw san")
+        await self._inject("pause san", self.random.uniform(0.2, 2.0), "unpause san")
 
-    # ---- the end
+    # ---- the final check
 
     async def findings(self) -> Findings:
-        """Guests are stopped, so that nothing changes any more while it is looked at."""
+        """Stop the guests, so that the disks no longer change, and check the disks and the SAN's
+        log.
+        """
         for vm in self.vms:
             with contextlib.suppress(ShellError):
                 await self.cluster.api.post(f"/vms/{vm}/stop", {})
@@ -229,7 +236,7 @@ class Chaos:
         return True if all(row["state"] in ("Offline", "Failed") for row in rows) else None
 
     async def _owners(self) -> list[Owned]:
-        """From the event log: whom each disk was given to, under which epoch, in which life."""
+        """Return the owner incarnation of each disk in each epoch, according to the event log."""
         ids = {row["name"]: row["id"] for row in await self.cluster.api.get("/disks")}
         luns = self.cluster.lab.san.ready["luns"]
         numbers = {disk: number for number, disk in enumerate(luns.values())}
@@ -259,11 +266,12 @@ DEEDS: dict[str, Callable[[Chaos], Awaitable[None]]] = {
     "san killed": Chaos.kill_san,
     "san paused": Chaos.pause_san,
 }
+"""The kinds of round. The names are keys in the `--json` output."""
 
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """What came of it, for people and for scripts."""
+    """The verdict of a run, and its data for `--json`."""
 
     verdict: Verdict
     data: dict[str, Any]
@@ -273,7 +281,7 @@ async def play(seed: int, count: int, ground: Ground) -> Outcome:
     """Run `count` rounds on a new lab, then check its disks and its run record."""
     began, stuck = time.monotonic(), ""
     # A round may restart a node faster than the recorder samples processes, which L3 would report
-    # as the removal of a live node. `until_well` checks progress after each round instead.
+    # as the removal of a live node. `wait_until_healthy` checks progress after each round instead.
     async with checked_lab(topology(), ground, check_liveness=False) as lab:
         chaos = Chaos(lab, seed, ground.note)
         async with watching(chaos.watch):
@@ -319,11 +327,11 @@ def summary_lines(data: dict[str, Any]) -> list[str]:
     """Format `Outcome.data` for a terminal."""
     counts = ", ".join(f"{name} {count}" for name, count in sorted(data["deeds"].items()))
     lines = [
-        f"{data['rounds']} rounds in {data['seconds']} s: {counts}",
-        f"{data['counted']} entries were counted by their guests",
+        f"{plural(data['rounds'], 'round')} in {data['seconds']} s: {counts}",
+        f"{plural(data['counted'], 'ledger entry', 'ledger entries')} acknowledged",
     ]
-    for kind in ("wrong", "unknown"):
-        lines += [f"{kind}: {finding}" for finding in data[kind][:FINDINGS_SHOWN]]
+    for key, label in (("wrong", "violation"), ("unknown", "inconclusive")):
+        lines += [f"{label}: {finding}" for finding in data[key][:FINDINGS_SHOWN]]
     if data["stuck"]:
         lines.append(f"stuck: {data['stuck']}")
     return [*lines, f"verdict: {data['verdict']} (seed {data['seed']})"]

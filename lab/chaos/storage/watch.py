@@ -1,4 +1,4 @@
-"""What is seen of ledger guests and of the lives of nodes from outside, while a lab is hurt."""
+"""Monitoring of ledger guests and node incarnations during a storage chaos run."""
 
 import asyncio
 import contextlib
@@ -15,20 +15,23 @@ LOOK_EVERY_S = 0.1
 
 @dataclass
 class Watch:
-    """What is seen of guests and lives from outside, all the time."""
+    """Polls the workers for their acknowledged entries and the API for node incarnations."""
 
     cluster: Cluster
     seeds: dict[str, int]
     counted: dict[int, int] = field(default_factory=dict)
-    """By ledger: the most entries that a guest was seen to have counted."""
+    """For each ledger, the highest number of acknowledged entries observed."""
 
     lives: dict[str, list[tuple[float, str]]] = field(default_factory=dict)
-    """Of each node, and when each was first seen on the wall clock."""
+    """For each node, its incarnations with the wall-clock time at which each was first seen."""
 
     _open: dict[tuple[str, int], WorkerProbe] = field(default_factory=dict)
 
     def look(self) -> None:
-        """Shared memory stays readable when its worker is dead: what it last counted is seen."""
+        """Read each worker's count.
+
+        Its shared memory outlives it, so the final count is not missed.
+        """
         for vm, copies in all_workers(self.cluster.lab).items():
             for one in copies:
                 key = (vm, one.process.pid)
@@ -58,7 +61,9 @@ class Watch:
             await asyncio.sleep(LOOK_EVERY_S)
 
     def life_at(self, node: str, wall_s: float) -> str | None:
-        """The one that was there; the first one also before anybody looked."""
+        """Return the node's incarnation at that time, or its first one for a time before the first
+        poll.
+        """
         lives = self.lives.get(node, [])
         known = [life for at, life in lives if at <= wall_s + 1.0]
         return known[-1] if known else lives[0][1] if lives else None

@@ -1,4 +1,4 @@
-"""Clients that ask the VMs of a scenario while it is played, and how long they waited."""
+"""Clients that send requests to a scenario's VMs and measure the gaps between replies."""
 
 import asyncio
 import threading
@@ -17,7 +17,7 @@ LASTS_S = 3600.0
 
 
 class LiveClients:
-    """One client for each VM. They send datagrams, for connections do not outlive a failover."""
+    """One client per VM. The clients use UDP because connections do not survive a failover."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
@@ -26,7 +26,7 @@ class LiveClients:
         self._clients: list[DatagramClient] = []
 
     async def join(self, vms: Iterable[str]) -> None:
-        """From now on these VMs are asked, too."""
+        """Start a client for each of these VMs that has none yet."""
         for vm in vms:
             if vm not in self._asking:
                 way = await reach(self._cluster.lab, self._cluster.api.url, vm)
@@ -37,7 +37,7 @@ class LiveClients:
                 self._asking[vm] = asyncio.create_task(work)
 
     async def gap_s(self) -> float:
-        """The longest time in which one of them had no answer; then they go."""
+        """Stop the clients and return the longest time for which any of them got no reply."""
         self._enough.set()
         seen = await asyncio.gather(*self._asking.values())
         return max((one.gap_s(1.0) for one in seen), default=0.0)

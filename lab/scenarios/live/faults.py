@@ -1,4 +1,4 @@
-"""What the words of a script do to a real lab: to its programs, wires, disks and its witness."""
+"""The fault commands of a script on a live lab: processes, links, disks and the witness."""
 
 import asyncio
 import contextlib
@@ -31,22 +31,22 @@ DEEDS = {
     "pause-agent": "pause",
     "unpause": "resume",
 }
-"""What a script's words about programs are called by those who do them."""
+"""The operation of `process_ops` for each script verb."""
 
 NAP_S = 0.3
-"""So long sleeps who was frozen at least: others miss a beat, and no lease ends."""
+"""The minimum length of a pause: peers miss a heartbeat, but no lease expires."""
 
 SCRIPTS_COORDINATOR = "c1"
-"""What scripts call the host of the first coordinator."""
+"""The name that scripts use for the host of the first coordinator."""
 
 
 class LiveFaults:
-    """Hurts one lab, and heals it. Every fault is seen to have taken effect."""
+    """Injects faults into one lab and heals them. Each fault is verified to have taken effect."""
 
     def __init__(self, cluster: Cluster, timeout_s: float) -> None:
         self.cluster, self._timeout_s = cluster, timeout_s
         self._hurt = ""
-        """The coordinator that was killed or frozen last."""
+        """The coordinator that was last killed or paused."""
 
         self._held = ""
         self._asleep_since_s: dict[str, float] = {}
@@ -55,10 +55,10 @@ class LiveFaults:
         self._in_the_way: list[Path] = []
 
     async def do(self, words: Sequence[str]) -> None:
-        """Carry out a command that is no order to the cluster; ValueError if there is none such."""
+        """Execute a fault command. Raises ValueError if the command is unknown."""
         match standard_form(words):
             case ["sync"]:
-                pass  # whoever does a line has looked before
+                pass  # the runner has already waited for the expected state
             case [how, "coordinator"]:
                 await self._coordinator(how)
             case [how, node] if how in DEEDS:
@@ -96,10 +96,10 @@ class LiveFaults:
             case ["partition", *groups]:
                 self._cut(tuple(groups), *(group.split(",") for group in groups))
             case ["heal", *names]:
-                cuts = self._cuts.pop(tuple(names), ())  # its moment may not have come
+                cuts = self._cuts.pop(tuple(names), ())  # the cut's trigger may not have fired
                 network_faults.heal(self.cluster.lab, cuts)
             case _:
-                raise ValueError(f"no such command on real processes: {' '.join(words)}")
+                raise ValueError(f"unknown command for a live lab: {' '.join(words)}")
 
     # ---- programs
 
@@ -115,7 +115,10 @@ class LiveFaults:
 
     @contextlib.asynccontextmanager
     async def leader_held(self) -> AsyncIterator[None]:
-        """Inside, the coordinator sleeps; what is done to it there stays done."""
+        """Pause the leading coordinator during the block.
+
+        If the block kills or pauses it, it is not resumed afterwards.
+        """
         self._held = await process_ops.named(self.cluster.lab, COORDINATOR)
         await self._program("pause", self._held)
         try:
@@ -136,7 +139,9 @@ class LiveFaults:
             await self._program(how, self._hurt or COORDINATOR)
 
     async def _follow_rival(self) -> None:
-        """Another one leads as soon as the store's lease of the one that was hurt is over."""
+        """Wait for another coordinator to lead, which happens when the old leader's store lease
+        expires, and switch to its API.
+        """
         found = await led_by(self.cluster.lab, self._timeout_s)
         if found.name == self._hurt:
             raise LabError(f"{found.name} still leads: pause or kill it before a takeover")
@@ -153,7 +158,10 @@ class LiveFaults:
     # ---- disks and the witness
 
     def _block_storage(self, node: str) -> None:
-        """S10 writes the VM's configuration on its node; a folder of that name is in its way."""
+        """Make the storage handover (S10) fail on this node.
+
+        That step writes the VM's configuration file, so put a directory in its place.
+        """
         folder = self.cluster.lab.state_dir / "nodes" / node / "vms"
         here = {path.name for path in folder.glob("*.json")}
         for vm, copies in worker_probe.all_workers(self.cluster.lab).items():
@@ -165,12 +173,14 @@ class LiveFaults:
                 self._in_the_way.append(path)
 
     def mend_storage(self) -> None:
-        """It fails once."""
+        """Undo `storage-fails`, which applies to one migration only."""
         while self._in_the_way:
             self._in_the_way.pop().rmdir()
 
     async def _witness(self, *, is_down: bool) -> None:
-        """Nobody finds a folder while it has another name; a san that sleeps says nothing."""
+        """Take the witness down or bring it up: pause the SAN if the lab has one, else rename the
+        witness folder.
+        """
         if self.cluster.lab.sans:
             await self._program("pause" if is_down else "unpause", SAN)
             return
@@ -181,10 +191,12 @@ class LiveFaults:
         else:
             away.rename(path)
 
-    # ---- wires
+    # ---- links
 
     def _cut(self, names: tuple[str, ...], *groups: Sequence[str]) -> None:
-        """Hosts of one group lose those of every other, on all networks and both ways."""
+        """Cut every link between hosts of different groups, on all networks and in both
+        directions.
+        """
         lab = self.cluster.lab
         pairs = [
             (self._host(here), self._host(there))

@@ -1,4 +1,6 @@
-"""What a real lab is made of, so that a script can be played on it; and what none can play."""
+"""The topology, guests and migration options that a script needs on a live lab, and the checks for
+scripts that cannot run on one.
+"""
 
 import math
 from typing import Any
@@ -15,54 +17,58 @@ from protocol.workload import parse_workload
 
 DELAY_S = 0.2
 THRESHOLD = 5
-"""Clocks of a lab that is soon over: a lease is a second long."""
+"""Fast heartbeats keep runs short: a lease lasts one second."""
 
 MIB = 2**20
 WITNESS = "witness"
 RIVALS = "coordinators: 2\nstore: etcd"
 LUN = f"{{name: {WITNESS}, size: 16MiB}}"
-"""The witness is a folder of this machine, which every node reaches; one of a san has paths."""
+"""A witness on a SAN LUN, for `cut-witness`.
+
+The default witness is a local folder, which has no path that could be cut.
+"""
 
 VOLUME_LUN = "{{name: data{}, size: 512MiB, use: volume}}"
 
 ONLY_SIMULATED = {
-    "coordinator-host": "the coordinator of a real lab has NICs of its own",
-    "noise": "the networks and clocks of a real lab are what they are",
+    "coordinator-host": "the coordinator of a live lab has its own NICs",
+    "noise": "network and clock noise can only be simulated",
 }
-"""What a lab cannot be made of, and why."""
+"""The settings that a live lab does not support, with the reasons."""
 
 CUTS = ("cut", "isolate", "partition", "drop-outbound", "drop-inbound")
 
 CALM = VmSpec(16 * MIB, parse_workload("wave:rate=20MB/s"), Fill.RANDOM, 7)
 BUSY = VmSpec(16 * MIB, parse_workload("sweep:rate=100MB/s"), Fill.RANDOM, 7)
-"""No round leaves less than it sent: its migration comes to every step."""
+"""Dirties pages as fast as rounds send them, so that its migration passes through every step."""
 
 LEDGER = VmSpec(16 * MIB, parse_workload("ledger:rate=40KiB/s,entry=4096"), Fill.RANDOM, 7)
 DISK_BYTES = 64 * MIB
-"""Ten entries a second: more than an hour of them has room on a disk that it never fills."""
+"""At the ledger's ten entries per second, this is room for about 27 minutes."""
 
 SWITCH = "external"
 SERVICE = VmSpec(16 * MIB, parse_workload("service"), Fill.RANDOM, 7, switch=SWITCH)
-"""It answers clients, and writes little: its migration is soon over."""
+"""Answers clients and writes little, so its migration is short."""
 
 MANY_ROUNDS = (("rate_bytes_per_s", 40_000_000),)
-"""Ten rounds of 0.4 s each: time enough to see them, and to hurt somebody."""
+"""Ten rounds of 0.4 s each: long enough to observe a round and inject a fault."""
 
 LONG_ROUNDS = (("rate_bytes_per_s", 16_000_000), ("marking", Marking.ROUND.value))
-"""Of a second each, for no page is left for the next one; how much is sent is told every 0.2 s."""
+"""Rounds of one second each, since no page is deferred to the next round.
+
+Progress is reported every 0.2 s.
+"""
 
 LONG_SWITCH = (("rate_bytes_per_s", 12_000_000), ("downtime_s", 10.0))
-"""One round, and then S9 lasts more than a second, with a guest that stands still."""
+"""One round, then a final transfer (S9) that keeps the guest paused for more than a second."""
 
 SWITCHING = frozenset({Step.LAST_PAGES, Step.COMMIT})
 SEEN = SWITCHING | {Step.CONNECT, Step.FIRST_ROUND, Step.ROUND}
-"""Steps that last, or can be made to last, until somebody has looked."""
+"""Steps that last, or can be made to last, long enough to be observed by polling."""
 
 
 def why_not(script: Script) -> Mistake | None:
-    """What in this script no real lab can play, if anything: all that the simulation can do and
-    processes cannot.
-    """
+    """Return the first thing in the script that only the simulation supports, or None."""
     for word, why in ONLY_SIMULATED.items():
         if word in script.made_of:
             return Mistake(script.said_at[word], f"{word}: {why}")
@@ -78,19 +84,24 @@ def _why_not(line: Line, script: Script) -> str:
         return f"{line.words}: needs a disk witness and a quorum mode that does not change"
     match line.when:
         case Step() as step if step not in SEEN:
-            return f"{step.value}: too brief for anybody to meet; S4, S5, S6, S9 and S11 are not"
+            return (
+                f"step {step.value} ({step.description}) is too short to observe: choose S4, S5, "
+                "S6, S9 or S11"
+            )
         case Trigger(steps=steps) if hidden := steps - (SEEN - SWITCHING):
             names = " and ".join(sorted(step.value for step in hidden))
-            return f"{names}: too brief for anybody to meet; S4, S5 and S6 are not"
+            return f"{names}: too short for a 'when' trigger to observe; choose S4, S5 or S6"
         case Step() | Trigger(watches_a_migration=True) if script.asks_clients:
-            return "a guest that answers clients writes little: its migration is soon over"
+            return "the migration of a guest that answers clients is too short to trigger on"
         case Step() | Trigger(watches_a_migration=True) if not _follows_migrate(line, script):
-            return "only a migration that a line before asks for is slowed until it is met"
+            return "a trigger on a migration needs an earlier migrate or drain line"
     return ""
 
 
 def why_not_in_containers(script: Script) -> Mistake | None:
-    """What in this script other real labs can play, and none of containers, if anything."""
+    """Return the first thing in the script that other live labs support but containers do not, or
+    None.
+    """
     cut_off = set[str]()
     for line in script.lines:
         match line.command:
@@ -99,7 +110,10 @@ def why_not_in_containers(script: Script) -> Mistake | None:
             case ["heal", node]:
                 cut_off.discard(node)
             case ["restart", node] if node in cut_off:
-                why = f"{node} is cut off, and a container starts with no address then: heal it"
+                why = (
+                    f"{node} is isolated, so its container would start without an address: heal "
+                    "it first"
+                )
                 return Mistake(line.number, why)
     return None
 
@@ -112,11 +126,12 @@ def _follows_migrate(line: Line, script: Script) -> bool:
 def topology_for(
     script: Script, name: str = "test", delay_s: float = DELAY_S, threshold: int = THRESHOLD
 ) -> Topology:
-    """A lab as the script wants it, with its times shrunk as the clocks are. Its spare nodes are
-    there, too, and have no cluster yet. LabError where no lab can be like that.
+    """Return the topology for a script, with its grace period scaled by `delay_s`.
+
+    Spare nodes are included. Raises LabError if the script cannot run on a live lab.
     """
     if reason := why_not(script):
-        raise LabError(f"no real lab can play this script: {reason}; play it on simulated")
+        raise LabError(f"this script cannot run on a live lab: {reason}; use --fabric simulated")
     made_of = script.made_of
     grace_s = float(made_of.get("grace", "30")) * delay_s
     mode = made_of.get("mode", QuorumMode.NODE_MAJORITY.value)
@@ -124,7 +139,7 @@ def topology_for(
     witness = f", witness: {{{kind}: {WITNESS}}}" if kind else ""
     properties = [f"QuorumGraceTime: {math.ceil(grace_s)}"]
     if script.has("drain") and (travel := dict(travel_for(script))):
-        # Nobody chooses how its migrations travel.
+        # A drain takes no migration options, so set the rate for the whole cluster.
         properties.append(f"MigrationRate: {travel['rate_bytes_per_s'] // 10**6}")
     more = [
         f"personality: {made_of.get('personality', '2008r2')}",
@@ -148,12 +163,12 @@ def topology_for(
 
 
 def kind_of_witness(script: Script) -> str:
-    """`disk`, `share`, or empty: as its lab begins."""
+    """Return the kind of the initial witness: `disk`, `share` or an empty string."""
     return WITNESS_OF.get(script.made_of.get("mode", QuorumMode.NODE_MAJORITY.value), "")
 
 
 def guest_for(script: Script) -> VmSpec:
-    """What every VM of it is."""
+    """Return the spec for all VMs of the script."""
     if script.asks_clients:
         return SERVICE
     if script.volumes:
@@ -162,7 +177,9 @@ def guest_for(script: Script) -> VmSpec:
 
 
 def travel_for(script: Script) -> tuple[tuple[str, Any], ...]:
-    """How its migrations travel: as slowly as it takes to meet them at a step or in a round."""
+    """Return migration options that are slow enough for the script's triggers to observe a step or
+    round.
+    """
     if any(trigger.watches_rounds for trigger in script.triggers):
         return LONG_ROUNDS
     if not script.steps:

@@ -1,6 +1,7 @@
-"""Looks at a real lab: how it stands, what its guests do, and what became of it all.
+"""Observation of a live lab: its state, its guests and the history of the run.
 
-Guests are found in the processes and read in their own shared memory; nobody is asked for them.
+Guests are found among the host's processes and read from their shared memory, without asking an
+agent.
 """
 
 import time
@@ -22,23 +23,23 @@ from protocol.io.clock import boottime
 
 
 class Looks:
-    """Everything that is seen of one lab, from when its cluster was formed."""
+    """Collects observations of one lab, starting when its cluster has formed."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
         self._began_s, self._began_wall_s = boottime(), time.time()
         self._deeds: list[Deed] = []
         self._spans: dict[tuple[str, float], Span] = {}
-        """By copy, and by when it began to make steps."""
+        """Keyed by copy and start time."""
 
     def note(self, words: str) -> None:
-        """A line of the script is carried out now."""
+        """Record that a script command runs now."""
         self._deeds.append(Deed(boottime() - self._began_s, words))
 
     # ---- guests
 
     def guests(self) -> Standing:
-        """Where they are, and which run; LabError if one VM runs twice."""
+        """Return where guests exist and where they run. Raises LabError if a VM runs twice."""
         found = worker_probe.all_workers(self.cluster.lab)
         try:
             for vm, copies in found.items():
@@ -56,7 +57,7 @@ class Looks:
                     one.close()
 
     def _keep(self, one: worker_probe.WorkerProbe) -> None:
-        """Its worker says itself when it began to run, and when it stopped or was last alive."""
+        """Update a worker's spans from the start, stop and heartbeat times in its control block."""
         copy, control = str(one.process.pid), one.control
         changed_s, beat_s = one.changed_s - self._began_s, one.beat_s - self._began_s
         if control.reply.state is WorkerState.RUNNING:
@@ -67,10 +68,12 @@ class Looks:
         if ran and changed_s > (key := max(ran))[1]:
             self._spans[key] = replace(self._spans[key], ended_s=changed_s)
 
-    # ---- the cluster's own words
+    # ---- state reported by the coordinator
 
     async def told(self) -> tuple[Rows | None, str]:
-        """What the cluster says that it has written, and which node carries the witness's vote."""
+        """Return the stored state and the witness's holder from the API, or `(None, "")` if they
+        are unavailable.
+        """
         try:
             api = Client(self.cluster.api.url, patience_s=0.0)
             status, vms = await api.get("/status"), await api.get("/vms")
@@ -80,7 +83,7 @@ class Looks:
             return None, ""
         view = status["view"]
         if view is None:
-            return None, ""  # it has not yet read its store
+            return None, ""  # the coordinator has not loaded its store yet
         rows = Rows(
             {row["name"]: row["node"] for row in vms},
             tuple(sorted(view["members"])) if view["holds"] else (),
@@ -91,14 +94,14 @@ class Looks:
         return rows, (quorum["witness"] or {}).get("holder") or ""
 
     async def sight(self) -> Sight:
-        """This moment, with all events so far."""
+        """Return the current observation, with all events so far."""
         runs, (rows, _) = self.guests().runs, await self.told()
         figures = {"running": float(len(runs))}
         if rows is not None and rows.members:
             figures["members"] = float(len(rows.members))
         attempts = await self.cluster.api.get("/attempts")
         if attempts:
-            figures |= progress_of(attempts[0])  # the newest one comes first
+            figures |= progress_of(attempts[0])  # newest first
         outcomes = {attempt["attempt"]: attempt["outcome"] for attempt in attempts}
         live = {attempt["attempt"]: attempt["live"] for attempt in attempts}
         steps = {number: (now["step"],) for number, now in live.items() if now}
@@ -115,7 +118,10 @@ class Looks:
 
 
 def progress_of(attempt: Mapping[str, Any]) -> dict[str, float]:
-    """The round under way, and which share of its pages was sent; nothing once it is over."""
+    """Return the current round and the fraction of its pages that were sent.
+
+    The result is empty outside pre-copy.
+    """
     live, rounds = attempt["live"], attempt["rounds"]
     if live is None or live["step"] not in ("S5", "S6"):
         return {}
@@ -125,19 +131,21 @@ def progress_of(attempt: Mapping[str, Any]) -> dict[str, float]:
 
 
 def makes_steps(one: worker_probe.WorkerProbe) -> bool:
-    """It runs, and its process was not stopped or frozen while it did."""
+    """Return whether the guest is running and its process is neither stopped nor frozen."""
     now = stat(one.process.pid)
     is_stopped = now is None or now.state in "Tt" or is_frozen(one.process.pid)
     return one.runs and not is_stopped
 
 
 def check_one_runs(vm: str, copies: Sequence[worker_probe.WorkerProbe]) -> None:
-    """No two made steps at one time: LabError if each has, since the other began, and goes on."""
+    """Raise LabError if copies of a VM run at once, that is, if each has a heartbeat later than the
+    start of the others.
+    """
     running = []
     for one in copies:
         reply = one.control.reply
         beat_s, began_s = one.beat_s, one.changed_s
-        # Else it began, or stopped, between these looks.
+        # If the reply differs, the worker started or stopped between the reads.
         if reply.state is WorkerState.RUNNING and one.control.reply == reply:
             running.append((beat_s, began_s, one.node))
     if len(running) > 1 and min(run[0] for run in running) > max(run[1] for run in running):

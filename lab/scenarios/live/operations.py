@@ -1,4 +1,4 @@
-"""What an operator asks of a cluster, said over its HTTP API."""
+"""Operator requests, sent to a live cluster through its HTTP API."""
 
 from typing import Any
 
@@ -29,7 +29,7 @@ from protocol.workload import format_workload
 
 
 async def put(api: Client, order: Request) -> dict[str, Any]:
-    """An order of an operator, over HTTP."""
+    """Send a request to the matching route and return the response body."""
     body: dict[str, Any]
     match order:
         case CreateVm(vm, spec, node):
@@ -102,5 +102,5 @@ async def _change(api: Client, order: Request) -> dict[str, Any]:
             body = {"mode": mode.value, **({"witness": place} if place else {})}
             answer = await api.put("/quorum", body)
         case _:
-            raise ValueError(f"no such order on real processes: {order}")
+            raise ValueError(f"unsupported request for a live lab: {order}")
     return answer

@@ -1,8 +1,8 @@
-"""Plays the scripts of scenarios on real processes, and goes by what the simulation saw.
+"""The runner that executes a script on real processes, using the simulated run as its reference.
 
-Clocks differ, so nothing is done at a time. Before each line the lab has to come to stand as the
-simulated one stood at that line, and after the last one as it ended: who owns which VM and where
-its guests are, who is in the view, what became of attempts, whose the witness is.
+Live timing differs from simulated timing, so lines do not run at their stated times. Before each
+line, and at the end, the runner waits until the lab reaches the state that the simulation had at
+that point: VM owners, guest placement, view members, migration decisions and the witness's holder.
 """
 
 import asyncio
@@ -17,7 +17,7 @@ from cli.errors import Declined, NoApi
 from coordinator.requests import MigrateVm, Request
 from lab.cluster import Cluster
 from lab.errors import LabError
-from lab.polling import until
+from lab.polling import Poll, until
 from lab.scenarios.history import History
 from lab.scenarios.live.clients import LiveClients
 from lab.scenarios.live.faults import LiveFaults
@@ -34,11 +34,11 @@ from protocol.names import AttemptId, QuorumMode, Step, Witness, WitnessKind
 
 LOOK_EVERY_S = 0.05
 TOGETHER_S = 1.0
-"""Lines that follow each other so closely are done one after the other, without a look between."""
+"""Lines at most this far apart run back to back, without waiting for a state in between."""
 
-AT_END = "its end"
+AT_END = "the end"
 NOT_YET = (404, 409, 503)
-"""Answers to orders that the simulated cluster took: it may be a moment too early."""
+"""HTTP statuses to retry. The simulated cluster accepted the request, so it may just be early."""
 
 KINDS = {"disk": WitnessKind.DISK, "share": WitnessKind.SHARE}
 
@@ -47,21 +47,21 @@ Look = Callable[[Cluster], Awaitable[None]]
 
 @dataclass
 class LiveStory:
-    """One script on one lab. LabError says what did not come to be."""
+    """Runs one script on one live lab. Raises LabError if an expected state is not reached."""
 
     script: Script
     standings: Mapping[int, Standing]
-    """How the simulated lab stood before the lines, by their number, and at the end."""
+    """The simulated state before each timed line, by line index, and at `END`."""
 
     done: Sequence[Line]
-    """Its lines as they came in simulated time."""
+    """The lines in the order in which the simulation ran them."""
 
     seed: int
-    """Where chance began there."""
+    """The seed of the simulated run."""
 
     cluster: Cluster
     note: Callable[[str], None] = lambda _words: None
-    """Is told each line when it is carried out."""
+    """Called with each command as it runs."""
 
     def __post_init__(self) -> None:
         self.faults = LiveFaults(self.cluster, WITHIN_S)
@@ -71,8 +71,10 @@ class LiveStory:
         self.repeats = Repeats(self.script.lines, self.done, self.seed)
 
     async def play(self, looks: Mapping[str, Look] | None = None) -> History:
-        """All that became of it. `looks` are taken before the lines of these words, or AT_END,
-        once all stands as it should.
+        """Run the script and return its history.
+
+        `checkpoints` maps the text of a command, or `AT_END`, to a callback. It is called before
+        that command, once the lab has reached the expected state.
         """
         async with contextlib.aclosing(self.clients):
             return await self._play(looks or {})
@@ -94,7 +96,7 @@ class LiveStory:
                 if self.script.asks_clients:
                     await self.clients.join(stands.runs)
                 last_s = when
-                if self.moments.newest > tried:  # what was to fail once has
+                if self.moments.newest > tried:  # `storage-fails` applies to one attempt only
                     self.faults.mend_storage()
                     tried = self.moments.newest
             for line in lines:
@@ -111,25 +113,25 @@ class LiveStory:
         return history
 
     async def _repeat(self, before: Line | None) -> None:
-        """Do what comes again, until it came as often as it had before that line."""
+        """Run repeating lines until they have fired as often as in simulation before the line
+        `before`.
+        """
 
         async def look() -> bool | None:
             if self.repeats.are_done(before):
                 return True
-            with contextlib.suppress(NoApi):  # nobody leads just now
+            with contextlib.suppress(NoApi):  # no leader at the moment
                 for line in self.repeats.due(await self.seen.sight()):
                     await self._do_all([line])
             return None
 
-        await until("what comes again did not come as often as simulated", look, WITHIN_S)
+        await until("a repeating trigger did not fire as often as in simulation", look, WITHIN_S)
 
     async def stand(self, wanted: Standing, before: str) -> Standing:
-        """Wait until the lab stands as is wanted."""
-        loop = asyncio.get_running_loop()
-        give_up_at = loop.time() + WITHIN_S
+        """Wait until the lab matches the expected state, and return its actual state."""
         anywhere = self.script.anywhere
         blurred = wanted.without_places(anywhere)
-        while True:
+        async for _ in Poll(WITHIN_S, LOOK_EVERY_S):
             now = self.seen.guests()
             blurred_now = now.without_places(anywhere)
             if (blurred_now.runs, blurred_now.copies) == (blurred.runs, blurred.copies):
@@ -137,27 +139,25 @@ class LiveStory:
                 now = replace(now, rows=rows, holder=holder)
                 if now.without_places(anywhere).is_like(blurred):
                     return now
-            if loop.time() >= give_up_at:
-                raise LabError(
-                    f"before {before!r} it does not stand as simulated within {WITHIN_S:g} s:\n"
-                    f"  live      {now}\n  simulated {wanted}"
-                )
-            await asyncio.sleep(LOOK_EVERY_S)
+        raise LabError(
+            f"the lab did not reach the simulated state before {before!r} within "
+            f"{WITHIN_S:g} s:\n  live      {now}\n  simulated {wanted}"
+        )
 
-    # ---- what scripts do
+    # ---- commands
 
     async def _do_all(self, lines: Sequence[Line]) -> None:
         for line in lines:
             self.note(line.words)
             self.seen.note(line.words)
         doing = asyncio.gather(*[self._do(line) for line in lines])
-        # Some take a second: who does not look meanwhile takes a guest that began anew within it
-        # for one that stood all the time.
+        # Some commands take a second. Keep sampling meanwhile, or a guest that restarts in that
+        # time would seem to have been down throughout.
         try:
             while not doing.done():
                 await asyncio.wait([doing], timeout=LOOK_EVERY_S)
                 self.seen.guests()
-        finally:  # whoever stops this stops all of it, and hears of nothing that comes of that
+        finally:  # on cancellation, cancel the commands too and discard their errors
             doing.cancel()
             await asyncio.gather(doing, return_exceptions=True)
         await doing
@@ -180,26 +180,29 @@ class LiveStory:
         return Witness(WITNESS, KINDS[kind], str(path))
 
     async def _ask(self, order: Request) -> None:
-        """As an operator who was told that it will be taken."""
-        if isinstance(order, MigrateVm) and order.target:  # a refusal would be one attempt more
+        """Send a request, and retry while the cluster is not ready for it."""
+        if isinstance(order, MigrateVm) and order.target:
+            # A refusal would use up an attempt number.
             await self.cluster.until_node(order.target, "Up", WITHIN_S)
-        loop = asyncio.get_running_loop()
-        give_up_at = loop.time() + WITHIN_S
-        while True:
+        async for _ in Poll(WITHIN_S, LOOK_EVERY_S):
             try:
                 answer = await put(self.cluster.api, order)
-                break
             except Declined as exc:
-                if exc.status not in NOT_YET or loop.time() >= give_up_at:
+                if exc.status not in NOT_YET:
                     raise
-            await asyncio.sleep(LOOK_EVERY_S)
-        if isinstance(order, MigrateVm):
-            self.moments.newest = int(answer["attempt"])
+                refusal = exc
+            else:
+                if isinstance(order, MigrateVm):
+                    self.moments.newest = int(answer["attempt"])
+                return
+        raise refusal
 
 
 def moments(lines: Sequence[Line]) -> Iterator[tuple[int, list[Line]]]:
-    """What belongs together, with the number of its first line: all that is done at a step; and
-    nodes that die or return at one time, in any order.
+    """Yield groups of lines that run concurrently, each with the index of its first line.
+
+    A group consists of consecutive lines at the same migration step, or of kills or restarts at the
+    same time.
     """
 
     def moment(numbered: tuple[int, Line]) -> tuple[object, object]:

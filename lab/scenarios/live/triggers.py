@@ -1,4 +1,4 @@
-"""Waits for moments that no clock tells, on a real lab: a step of a migration, or conditions."""
+"""Waiting for a migration step or for a trigger's conditions on a live lab."""
 
 import contextlib
 from collections.abc import AsyncIterator
@@ -18,27 +18,33 @@ WITHIN_S = 60.0
 
 
 class Missed(LabError):
-    """A migration was over before it was seen at a step: the story was not told."""
+    """A migration ended before it was observed at the awaited step, so the run proves nothing."""
+
+    code = "missed"
 
 
 class LiveMoments:
-    """Of one lab."""
+    """Polls one lab until a step is reached or a trigger's conditions hold."""
 
     def __init__(self, cluster: Cluster, seen: Looks, faults: LiveFaults) -> None:
         self._cluster, self._seen, self._faults = cluster, seen, faults
         self.newest = 0
-        """The newest attempt of a migration that is known of."""
+        """The number of the newest known migration attempt."""
 
     def at(self, when: Step | Trigger) -> contextlib.AbstractAsyncContextManager[None]:
-        """Inside, it is that moment. LabError if it does not come, Missed if nobody saw it."""
+        """Return a context that is entered when the step or trigger occurs.
+
+        Raises LabError on timeout, and TriggerMissed if the migration ends first.
+        """
         return self._reached(when) if isinstance(when, Step) else self._met(when)
 
     @contextlib.asynccontextmanager
     async def _reached(self, step: Step) -> AsyncIterator[None]:
-        """The newest attempt stands at this step, and must still be open.
+        """Wait until the newest attempt is at this step and still open.
 
-        Nobody would be quick enough for S11. So the coordinator is frozen at S9: the source goes on
-        to its consent, which nobody hears until this is over.
+        The commit (S11) is too short to observe. The coordinator is therefore paused during the
+        final transfer (S9): the source goes on to request the commit, and the request stays pending
+        until the block ends.
         """
         if step is not Step.COMMIT:
             await self._see(step)
@@ -51,20 +57,22 @@ class LiveMoments:
 
     @contextlib.asynccontextmanager
     async def _met(self, trigger: Trigger) -> AsyncIterator[None]:
-        """Its conditions hold, all at one look."""
+        """Wait until all conditions hold in the same observation."""
 
         async def look() -> bool | None:
             try:
                 sight = await self._seen.sight()
             except NoApi:
-                return None  # nobody leads just now
+                return None  # no leader at the moment
             if all(holds(one, sight) for one in trigger.conditions):
                 return True
             if trigger.watches_a_migration and sight.outcomes.get(self.newest):
-                raise Missed(f"attempt {self.newest} was over before its moment was seen")
+                raise Missed(
+                    f"attempt {self.newest} ended before the trigger's conditions were observed"
+                )
             return None
 
-        await until("the conditions of a line did not come to hold", look, WITHIN_S)
+        await until("the conditions of a 'when' line were not met", look, WITHIN_S)
         yield
 
     async def _see(self, step: Step) -> None:
@@ -72,22 +80,27 @@ class LiveMoments:
             self._seen.guests()
             rows = await self._cluster.api.get("/attempts")
             if not rows or rows[0]["attempt"] < self.newest:
-                return None  # a drain has not begun yet
+                return None  # a drain has not started its migration yet
             self.newest, live = rows[0]["attempt"], rows[0]["live"]
             if live is None:
-                raise Missed(f"attempt {self.newest} was over before it was seen at {step.value}")
+                raise Missed(
+                    f"attempt {self.newest} ended before it was observed at {step.value} "
+                    f"({step.description})"
+                )
             return live["step"] == step.value or None
 
-        await until(f"no attempt came to {step.value}", look, WITHIN_S)
+        await until(f"no migration reached {step.value} ({step.description})", look, WITHIN_S)
 
     async def _see_consent(self) -> None:
-        """Told by the source's own log, since the coordinator cannot be asked."""
+        """Wait for the commit request in the source's log, since the paused coordinator cannot be
+        queried.
+        """
         words = words_of_consent(AttemptId(self.newest))
         logs = [self._cluster.lab.log_path(node.name) for node in self._cluster.lab.nodes]
 
         async def look() -> bool | None:
             return any(words in log.read_text(errors="replace") for log in logs) or None
 
-        await until(f"attempt {self.newest} did not come to its consent", look, WITHIN_S)
+        await until(f"attempt {self.newest} did not request the commit", look, WITHIN_S)
         if self._seen.guests().runs:
-            raise Missed(f"attempt {self.newest} was decided before its coordinator was frozen")
+            raise Missed(f"attempt {self.newest} was decided before the coordinator was paused")

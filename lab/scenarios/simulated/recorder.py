@@ -1,4 +1,4 @@
-"""Writes down what guests did in a simulated lab, and shows conditions how it is at a moment."""
+"""Recording of guest activity in a simulated lab, and the observations that triggers evaluate."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
@@ -18,29 +18,29 @@ EVENTS, ATTEMPTS = "event/", "attempt/"
 
 
 class Recorder:
-    """Looks at a cluster after each of its events."""
+    """Samples a simulated cluster after every simulation event."""
 
     def __init__(self, cluster: SimCluster) -> None:
         self.cluster = cluster
         self.deeds: list[Deed] = []
         self.on_look: Callable[[Sight], None] | None = None
-        """Is shown each moment, and each new event by itself."""
+        """Called with every sample, and once more for each new log event."""
 
         self._began_s = 0.0
         self._judge = cluster.world.after_event
         self._open: dict[SimWorker, Span] = {}
-        """Of those who make steps now, since when."""
+        """The unfinished span of each running worker."""
 
         self._running: list[SimWorker] | None = None
-        """As it was at the last look."""
+        """The running workers at the last sample."""
 
         self._copies: dict[SimWorker, str] = {}
         self._spans: list[Span] = []
         self._news: list[Mapping[str, Any]] = []
 
     def begin(self) -> None:
-        """The cluster is formed: from now on times count."""
-        self._judge = self.cluster.world.after_event  # others may have come to look, too
+        """Start recording. Call this once the cluster has formed; times count from now."""
+        self._judge = self.cluster.world.after_event  # other hooks may have been added
         self._began_s = self.cluster.world.now
         self.cluster.world.after_event = self._look
         self.cluster.truth.on_change(EVENTS, lambda row: self._news.append(row.value or {}))
@@ -73,7 +73,11 @@ class Recorder:
         return Span(worker.vm, _node(worker), copy, worker.epoch, self.now_s, self.now_s)
 
     def _end(self, worker: SimWorker) -> None:
-        """A lease may have ended between two events. One of 0 was taken away just now."""
+        """Close a worker's span.
+
+        Its lease may have expired between two events; a lease end of 0 means that it was revoked
+        just now.
+        """
         span, ended_s = self._open.pop(worker), self.now_s
         if worker.lease.end_s:
             ended_s = min(ended_s, worker.clock.in_world(worker.lease.end_s) - self._began_s)
@@ -91,7 +95,7 @@ class Recorder:
         return Sight(figures, runs, events, outcomes, steps)
 
     def _progress(self) -> Mapping[str, float]:
-        """Of the newest migration: its round, and how much of it was sent."""
+        """Return the round of the newest migration and the fraction of it that was sent."""
         newest = max(self.cluster.steps, default=AttemptId(0))
         for machine in self.cluster.machines.values():
             streams = None if machine.agent is None else machine.agent.streams.get(newest)
@@ -100,7 +104,7 @@ class Recorder:
         return {}
 
     def history(self, end: Standing) -> History:
-        """All that happened since the cluster was formed."""
+        """Close all open spans and return the history since the cluster formed."""
         for worker in list(self._open):
             self._end(worker)
         self._running = None

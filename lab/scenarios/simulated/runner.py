@@ -1,7 +1,6 @@
-"""A scenario: what happens to a simulated lab and when, and the log that must come of it.
+"""The runner that executes a script on a simulated lab and produces its log.
 
-`lab.scenarios.script` has the language. The log of a script with a line `with` tells of views, of
-the witness's holder and of guests that are turned off, too.
+The log of a script with a `with` line also shows views, the witness's holder and guests that end.
 """
 
 from collections.abc import Callable, Iterator
@@ -41,47 +40,49 @@ from lab.simulation.store import Trouble
 from lab.simulation.witness import way_to
 from protocol.names import AttemptId, NodeName, Personality, QuorumMode, Step, Timing, VmName
 
-WELL = "all is well"
-"""The last line of a log that has kept its promise."""
+WELL = "the cluster is healthy"
+"""The last log line of a successful run."""
 
 TAIL_S = 60.0
-"""How long after the last line all must be well again."""
+"""The time that the cluster has to become healthy after the last line."""
 
 
 class Story:
-    """Plays one script. Its log has the commands and the moves that came of them, nothing else."""
+    """Runs one script. The log lists the commands and the resulting changes of VM placement."""
 
-    def __init__(self, told: Script, seed: int | None = None, *, is_coded: bool = True) -> None:
-        """`seed`: where chance begins, if not where the script says; `is_coded`: every message
-        becomes bytes on its way, which takes its time.
+    def __init__(self, script: Script, seed: int | None = None, *, is_coded: bool = True) -> None:
+        """`seed` overrides the script's seed.
+
+        With `is_coded`, every message is encoded and decoded in transit, which is slower.
         """
-        self.seed = seed = told.seed if seed is None else seed
+        self.seed = seed = script.seed if seed is None else seed
         self.log: list[str] = []
         self.standings: dict[int, Standing] = {}
-        """How things stood before each line of the script that has a time, by its number; under
-        END how they stood at the end.
-        """
+        """The state before each timed line, by line index, and the final state under `END`."""
 
         self.done: list[Line] = []
-        """Lines as they were carried out, some perhaps more than once, and some never."""
+        """The lines in the order in which they ran.
+
+        A triggered line may occur several times or not at all.
+        """
 
         self._began = 0.0
         self._frozen = ""
-        self._lines = told.lines
+        self._lines = script.lines
         self._at_steps: dict[Step, list[Line]] = {}
         self._cuts: dict[tuple[str, ...], Cut] = {}
         self._open_cuts: dict[tuple[str, ...], Cut] = {}
-        self.cluster = SimCluster(seed, _setting(told, seed, is_coded))
+        self.cluster = SimCluster(seed, _setting(script, seed, is_coded))
         self._recorder = Recorder(self.cluster)
         self._watches = [
             (Watch(on, chance_of(seed, line.number)), line)
-            for line in told.lines
+            for line in script.lines
             if (on := _trigger(line))
         ]
         newest = partial(_newest, self.cluster)
-        disks = (told.volumes, FILE_BLOCKS * BLOCK_BYTES)
+        disks = (script.volumes, FILE_BLOCKS * BLOCK_BYTES)
         self._stage = Stage(wave_vm(5), WITNESS_OF.__getitem__, newest, (), *disks)
-        if told.tells_more:
+        if script.tells_more:
             self._tell_more()
 
     def play(self) -> str:
@@ -89,7 +90,7 @@ class Story:
         return self.end()
 
     def go(self) -> None:
-        """Until a moment after its last line."""
+        """Schedule the lines and run until one second after the last timed one."""
         self.begin()
         cluster, last_s = self.cluster, 0.0
         for number, line in enumerate(self._lines):
@@ -101,7 +102,7 @@ class Story:
         cluster.run(last_s + 1.0)
 
     def begin(self) -> None:
-        """The cluster is formed, and what becomes of it is written down from now on."""
+        """Form the cluster and start recording."""
         cluster = self.cluster
         cluster.start()
         if self._stage.volumes:
@@ -114,7 +115,7 @@ class Story:
         cluster.on_step.append(self._step_reached)
 
     def end(self) -> str:
-        """Let it come to rest; the log."""
+        """Run until the cluster is healthy or `SETTLE_TIMEOUT_S` has passed, and return the log."""
         cluster = self.cluster
         cluster.world.run_while(lambda: bool(self.complaints()), cluster.world.now + TAIL_S)
         complaints = self.complaints()
@@ -125,48 +126,51 @@ class Story:
         return "\n".join(self.log) + "\n"
 
     def complaints(self) -> list[str]:
-        """What is not as it should be."""
+        """Return what keeps the cluster from being healthy."""
         of_volumes = volume_complaints(self.cluster) if self._stage.volumes else []
         return [*self.cluster.checker.complaints(), *of_volumes]
 
     @property
     def now_s(self) -> float:
-        """Since it began."""
+        """Seconds since the cluster formed."""
         return self.cluster.world.now - self._began
 
     def history(self) -> History:
-        """What became of all, once it was played."""
+        """Return the history of the finished run."""
         return self._recorder.history(self.standings[END])
 
     def in_vain(self) -> Iterator[tuple[str, str]]:
-        """What was to happen and did not, and why: a run that misses it proves nothing."""
+        """Yield each line that never ran and each cut that had no effect, with the reason.
+
+        Either makes the run inconclusive.
+        """
         for line in self._lines:
             if line not in self.done:
-                yield f"line {line.number}: {line.words}", "its moment did not come"
+                yield f"line {line.number}: {line.words}", "its trigger never fired"
         for names, cut in self._cuts.items():
             if not cut.took_effect():
-                yield f"cut {' '.join(names)}", "nothing was lost by it"
+                yield f"cut {' '.join(names)}", "it dropped no traffic"
 
     def _tell_more(self) -> None:
-        """Views that hold, the witness's holder, guests that end."""
-        cluster, told = self.cluster, {"view": "", "witness": ""}
+        """Also log committed views, the witness's holder and guests that end."""
+        cluster, last_logged = self.cluster, {"view": "", "witness": ""}
 
         def changed(what: str, words: str) -> None:
-            if self._began and words != told[what]:
-                told[what] = words
+            if self._began and words != last_logged[what]:
+                last_logged[what] = words
                 self._say(words)
 
         def view(row: Row) -> None:
             if row.value is not None and row.value["held"]:
                 members = ", ".join(member["node"] for member in row.value["members"])
-                changed("view", f"view {row.value['number']} holds: {members}")
+                changed("view", f"view {row.value['number']} committed: {members}")
 
         def written(before: Any, after: Any) -> None:
             if after is not None:
-                changed("witness", f"the witness is {after.node or 'nobody'}'s")
+                changed("witness", f"witness holder: {after.node or 'none'}")
 
         def ended(worker: SimWorker) -> None:
-            self._say(f"{worker.vm} is gone from {worker.incarnation}")
+            self._say(f"{worker.vm} ended on {worker.incarnation}")
 
         cluster.truth.on_change("view", view)
         for witness in cluster.witnesses.values():
@@ -178,7 +182,7 @@ class Story:
 
     def _step_reached(self, step: Step, _: AttemptId) -> None:
         if lines := self._at_steps.pop(step, []):
-            self._say(f"# {step.value} is reached")
+            self._say(f"# reached {step.value} ({step.description})")
         for line in lines:
             self.cluster.world.after(0.0, self.do, line)
 
@@ -189,11 +193,11 @@ class Story:
     def _look(self, sight: Sight) -> None:
         for watch, line in self._watches:
             if watch.comes(sight):
-                self._say(f"# line {line.number} has its moment")
+                self._say(f"# line {line.number} triggered")
                 self.cluster.world.after(0.0, self.do, line)
 
     def standing(self) -> Standing:
-        """How things stand at this moment."""
+        """Return the lab's current state."""
         cluster = self.cluster
         copies = [(w.vm, m.node, w) for m in cluster.machines.values() for w in m.workers]
         view = cluster.truth.get("view").value or {"held": False}
@@ -215,7 +219,7 @@ class Story:
         )
 
     def do(self, line: Line) -> None:
-        """Carry it out now."""
+        """Execute a line now."""
         self._say(f"# {line.words}")
         self._recorder.note(line.words)
         self.done.append(line)
@@ -260,7 +264,7 @@ class Story:
         self.cluster.ask(order, self._heard)
 
     def _heard(self, response: Response) -> None:
-        """Operators say aloud what was refused."""
+        """Log a refused request."""
         if not isinstance(response, Accepted):
             self._say(f"refused: {response.message}")
 
@@ -287,11 +291,11 @@ class Story:
                 return self.cluster.coordinators[self._frozen or place.name].thaw
             case "takeover":
                 return self.cluster.coordinators[other_than(place.name)].start
-        raise ValueError(f"no such command: {how} coordinator")
+        raise ValueError(f"unknown command: {how} coordinator")
 
     @property
     def _san(self) -> SimSan:
-        assert self.cluster.san is not None, "whoever reads the script has looked"
+        assert self.cluster.san is not None, "validation rejects SAN commands without volumes"
         return self.cluster.san
 
     def _san_deed(self, how: str) -> Callable[[], Any]:
@@ -304,7 +308,7 @@ class Story:
                 return self._san.freeze
             case "unpause":
                 return self._san.thaw
-        raise ValueError(f"no such command: {how} san")
+        raise ValueError(f"unknown command: {how} san")
 
     def _network_deed(self, line: Line) -> Callable[[], Any]:
         match line.command:
@@ -333,9 +337,9 @@ class Story:
                 return self._new_cut(line, (node,), cut_off(self.cluster, NodeName(node))).begin
             case ["heal", *names]:
                 if tuple(names) not in self._open_cuts:
-                    return _nothing  # its moment has not come
+                    return _nothing  # the cut's trigger has not fired
                 return self._open_cuts.pop(tuple(names)).end
-        raise ValueError(f"no such command: {line.words}")
+        raise ValueError(f"unknown command: {line.words}")
 
     def _new_cut(self, line: Line, names: tuple[str, ...], cut: Cut) -> Cut:
         as_written = tuple(line.words.split()[-len(names) :])
@@ -356,8 +360,8 @@ def _newest(cluster: SimCluster) -> AttemptId:
 
 
 def _rough(seed: int, hosts: int) -> Setting:
-    """Clocks that run fast or slow, datagrams that are lost, late or doubled, a store that does not
-    always answer.
+    """Return a noisy setting: clock drift, lost, late and duplicated datagrams, and an unreliable
+    store.
     """
     random = Random(f"{seed}/weather")
     return Setting(
@@ -367,19 +371,19 @@ def _rough(seed: int, hosts: int) -> Setting:
     )
 
 
-def _setting(told: Script, seed: int, is_coded: bool) -> Setting:
-    made_of = told.made_of
-    hosts = len(told.nodes) + len(told.spares) + len(Setting().homes)
+def _setting(script: Script, seed: int, is_coded: bool) -> Setting:
+    made_of = script.made_of
+    hosts = len(script.nodes) + len(script.spares) + len(Setting().homes)
     calm = _rough(seed, hosts) if made_of.get("noise") == "on" else Setting()
     usual = replace(calm.timing, grace_s=float(made_of.get("grace", Timing().grace_s)))
     return replace(
         calm,
-        nodes=told.nodes,
-        spares=told.spares,
+        nodes=script.nodes,
+        spares=script.spares,
         is_coded=is_coded,
         mode=QuorumMode(made_of.get("mode", calm.mode.value)),
         personality=Personality(made_of.get("personality", calm.personality.value)),
-        luns=len(told.volumes),
+        luns=len(script.volumes),
         homes=(made_of.get("coordinator-host", calm.homes[0]), calm.homes[1]),
-        timing=replace(usual, drift_rate=CLOCK_DRIFT) if told.has("clock") else usual,
+        timing=replace(usual, drift_rate=CLOCK_DRIFT) if script.has("clock") else usual,
     )

@@ -13,6 +13,7 @@ from lab.chaos import campaign
 from lab.chaos.schedule import read_schedule
 from lab.chaos.simulated import SimChaos, lived
 from lab.chaos.summary import figures, told
+from lab.scenarios.aliases import OLD_VERBS
 from lab.scenarios.expectations import Verdict
 from lab.scenarios.playing import simulated
 from lab.scenarios.simulated.runner import Story
@@ -59,3 +60,14 @@ def test_what_is_broken_is_found_shrunk_and_saved_as_a_scenario(
     assert simulated(path).played.verdict is not Verdict.FAIL, "it is the mutant that fails"
     assert figures([life])["broken"][0]["seed"] == life.seed
     assert told(figures([life]))[-1].startswith("fail")
+
+
+def test_scripts_use_standard_spellings_and_json_keeps_the_old_keys() -> None:
+    chaos = SimChaos(0, LASTS_S)
+    data = figures([chaos.play()])
+    verbs = {line.words.split()[0] for line in read_schedule(chaos.text).script().lines}
+
+    assert "unpause" in verbs
+    assert not verbs & OLD_VERBS.keys()
+    assert "thaw" in data["deeds"]
+    assert not data["deeds"].keys() & set(OLD_VERBS.values())

@@ -62,7 +62,7 @@ def test_every_spelling_translates_back_to_the_standard_form(command) -> None:
 
 
 def test_a_fault_is_healed_by_either_spelling() -> None:
-    assert healings("pause node1") == healings("freeze node1") == ("thaw node1", "unpause node1")
+    assert healings("pause node1") == healings("freeze node1") == ("unpause node1", "thaw node1")
 
 
 def test_clock_shorthands_use_the_limits_of_the_clock_rate() -> None:

@@ -47,12 +47,12 @@ def test_several_are_joined_by_and_and_what_follows_is_left_to_others() -> None:
     ("text", "said"),
     [
         ("blackuot < 1s", "did you mean 'blackout'"),
-        ("blackout < 3", "write a time, such as 200ms"),
-        ("sent > 0.4", "write a share, such as 40%"),
-        ("rounds < -1", "write a number"),
-        ("attempt 1 lost", "no attempt is 'lost'"),
-        ("blackout", "'blackout' is no condition"),
-        ("rounds = 3 and", "'nothing' is no condition"),
+        ("blackout < 3", "a duration, such as 200ms"),
+        ("sent > 0.4", "a percentage, such as 40%"),
+        ("rounds < -1", "expected a number"),
+        ("attempt 1 lost", "outcome 'lost'"),
+        ("blackout", "invalid condition 'blackout'"),
+        ("rounds = 3 and", "invalid condition 'nothing'"),
     ],
 )
 def test_what_is_none_is_named_with_what_would_be_right(text: str, said: str) -> None:

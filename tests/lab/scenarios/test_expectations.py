@@ -19,8 +19,8 @@ SIGHT = Sight({"gap": 0.25, "false-downs": 0.0}, {"a": ("node2",)}, [LOST], {1: 
         ("no false down", Verdict.PASS, "0"),
         ("a on node2", Verdict.PASS, "a runs on node2"),
         ("a on node1", Verdict.FAIL, "a runs on node2"),
-        ("attempt 1 completed", Verdict.FAIL, "attempt 1 is failed"),
-        ("attempt 2 completed", Verdict.FAIL, "attempt 2 is not ended"),
+        ("attempt 1 completed", Verdict.FAIL, "attempt 1: failed"),
+        ("attempt 2 completed", Verdict.FAIL, "attempt 2: not ended"),
     ],
 )
 def test_a_verdict_comes_with_what_was_found(text: str, verdict: Verdict, found: str) -> None:
@@ -32,5 +32,5 @@ def test_a_verdict_comes_with_what_was_found(text: str, verdict: Verdict, found:
 
 @pytest.mark.parametrize("text", ["gap < 1s and event 1", "gap < 1s often", "no gap < 1s at all"])
 def test_each_expectation_has_a_line_to_itself(text: str) -> None:
-    with pytest.raises(ValueError, match="says too much"):
+    with pytest.raises(ValueError, match="one expectation per line"):
         read_expectation(text.split(), text, 1)

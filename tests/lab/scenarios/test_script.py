@@ -20,5 +20,5 @@ def test_who_comes_back_is_no_spare() -> None:
 
 
 def test_a_lab_is_not_made_of_anything_else() -> None:
-    with pytest.raises(ValueError, match="a lab is not made of cheese"):
+    with pytest.raises(ValueError, match="unknown setting cheese"):
         parse("with cheese 3")

@@ -11,32 +11,32 @@ LANGUAGE = Path(__file__).parents[3] / "docs/reference/scenarios.md"
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("5 dance node1", "no such command: dance node1"),
+        ("5 dance node1", "unknown command 'dance node1'"),
         ("5 thow node1", "did you mean 'thaw'"),
         ("5 unpase node1", "did you mean 'unpause'"),
-        ("5 cut-san", "'cut-san' is not how it is said: cut-san NODE"),
-        ("5 mute node9", "'mute node9': there is no 'node9'"),
-        ("5 mute node1\n6 heal drop-inbound node1", "nothing was cut by these names"),
-        ("with noise loud\n5 cancel", "'loud' is no noise"),
-        ("5 cut node1", "'cut node1' is not how it is said: cut HOST HOST"),
-        ("5 kill node9", "there is no 'node9'"),
-        ("5 split node1,node7 node2", "there is no 'node7'"),
-        ("5 migrate sql01 to node1", "there is no 'sql01'"),
-        ("5 quorum Most", "there is no 'Most'"),
-        ("5 heal node1 node2", "nothing was cut by these names"),
-        ("5 set SameSubnetDelay=soon", "'soon' is no number"),
-        ("5 weight node1 few", "'few' is no number"),
-        ("5 weight node1 ²", "'²' is no number"),
-        ("5 witness down", "there is no witness"),
+        ("5 cut-san", "'cut-san': expected cut-san NODE"),
+        ("5 mute node9", "'mute node9': unknown name 'node9'"),
+        ("5 mute node1\n6 heal drop-inbound node1", "no earlier line makes a cut"),
+        ("with noise loud\n5 cancel", "invalid noise 'loud'"),
+        ("5 cut node1", "'cut node1': expected cut HOST HOST"),
+        ("5 kill node9", "unknown name 'node9'"),
+        ("5 split node1,node7 node2", "unknown name 'node7'"),
+        ("5 migrate sql01 to node1", "unknown name 'sql01'"),
+        ("5 quorum Most", "unknown name 'Most'"),
+        ("5 heal node1 node2", "no earlier line makes a cut"),
+        ("5 set SameSubnetDelay=soon", "invalid number 'soon'"),
+        ("5 weight node1 few", "invalid number 'few'"),
+        ("5 weight node1 ²", "invalid number '²'"),
+        ("5 witness down", "has no witness"),
         ("nan kill node1", "0 to 3600 s"),
-        ("with nodes 3000\n5 cancel", "1 to 16 nodes, not 3000"),
-        ("with mode Most\n5 cancel", "'Most' is no mode"),
-        ("with home node9\n5 cancel", "no home 'node9'"),
-        ("with grace soon\n5 cancel", "not 'soon'"),
-        ("with volumes many\n5 cancel", "shared volumes, not many"),
-        ("5 kill san", "there is no 'san'"),
-        ("5 redirect Volume1", "begin with some"),
-        ("with volumes 1\n5 cut c1 san", "only nodes have ways to the san"),
+        ("with nodes 3000\n5 cancel", "nodes '3000': expected 1 to 16"),
+        ("with mode Most\n5 cancel", "invalid mode 'Most'"),
+        ("with home node9\n5 cancel", "coordinator-host 'node9'"),
+        ("with grace soon\n5 cancel", "grace period 'soon'"),
+        ("with volumes many\n5 cancel", "volumes 'many'"),
+        ("5 kill san", "unknown name 'san'"),
+        ("5 redirect Volume1", "with volumes 1"),
+        ("with volumes 1\n5 cut c1 san", "only nodes have paths to the SAN"),
     ],
 )
 def test_the_first_thing_that_is_off_is_named(text: str, said: str) -> None:
@@ -60,7 +60,7 @@ def test_what_can_be_played_has_no_mistake() -> None:
 
 @pytest.mark.parametrize("text", ["kill", "soon kill node1", "with nodes"])
 def test_a_line_that_cannot_be_read_says_how_lines_are_written(text: str) -> None:
-    with pytest.raises(ValueError, match=r"stands alone|is no moment|lacks a value"):
+    with pytest.raises(ValueError, match=r"incomplete line|invalid time|missing value"):
         parse(text)
 
 

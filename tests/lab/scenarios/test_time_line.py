@@ -42,12 +42,12 @@ LANES = {name: [(bar.at_s, bar.lasts_s) for bar in bars] for name, bars in lanes
 
 
 def test_there_is_a_lane_for_each_thing_that_lasts() -> None:
-    things = ["script", "kill node1", "node1", "a belongs to", "a runs", "a, attempt 1"]
+    things = ["script", "kill node1", "node1", "a owner", "a running", "a, attempt 1"]
     assert list(LANES) == things
     assert LANES["kill node1"] == [(15.0, 15.0)], "nobody healed it"
     assert LANES["node1"] == [(0.0, 20.0)], "a member until it was removed"
-    assert LANES["a belongs to"] == [(0.0, 7.2), (7.2, 22.8)], "an epoch lasts until the next"
-    assert LANES["a runs"] == [(0.0, 7.0), (7.25, 22.75)]
+    assert LANES["a owner"] == [(0.0, 7.2), (7.2, 22.8)], "an epoch lasts until the next"
+    assert LANES["a running"] == [(0.0, 7.0), (7.25, 22.75)]
 
 
 def test_rounds_end_where_the_guest_was_paused_and_the_blackout_follows() -> None:

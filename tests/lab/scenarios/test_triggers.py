@@ -60,11 +60,11 @@ def test_what_is_done_once_and_without_chance_is_plain() -> None:
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("event 1 evry 2", "'evry' follows no condition: did you mean 'every'"),
-        ("event 1 every", "'' is no bound"),
-        ("event 1 times 0", "never comes"),
-        ("event 1 chance 2", "write a share"),
-        ("blackout < 1s", "there is no figure 'blackout'"),
+        ("event 1 evry 2", "'evry' after a condition: did you mean 'every'"),
+        ("event 1 every", "invalid bound ''"),
+        ("event 1 times 0", "never fire"),
+        ("event 1 chance 2", "a percentage"),
+        ("blackout < 1s", "unknown metric 'blackout'"),
     ],
 )
 def test_words_that_are_off_are_named(text: str, said: str) -> None:

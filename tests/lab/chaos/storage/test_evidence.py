@@ -110,17 +110,17 @@ def _old_epoch_taken_after_the_new_one(story: Story) -> None:
 @pytest.mark.parametrize(
     ("hurt", "says"),
     [
-        (_write_without_a_registration, "which was not registered"),
-        (_write_with_anothers_key, "which was not registered"),
-        (_deposed_owner_signs, "which was deposed"),
+        (_write_without_a_registration, "unregistered key"),
+        (_write_with_anothers_key, "unregistered key"),
+        (_deposed_owner_signs, "had been replaced"),
         (_stranger_signs, "which never owned it"),
-        (_acknowledged_entry_lost, "entry 5 of ledger abc was acknowledged and is lost"),
-        (_last_acknowledged_entry_lost, "entry 6 of ledger abc was acknowledged and is lost"),
+        (_acknowledged_entry_lost, "entry 5 of ledger abc was acknowledged but is lost"),
+        (_last_acknowledged_entry_lost, "entry 6 of ledger abc was acknowledged but is lost"),
         (_entry_repeated, "has entry 3 twice"),
-        (_link_broken, "entry 4 of ledger abc does not follow entry 3"),
-        (_epoch_goes_back, "is of epoch 1, after one of epoch 2"),
-        (_more_on_disk_than_may_be, "has entry 9 on disk, and its guest had counted 6"),
-        (_old_epoch_taken_after_the_new_one, "entry 3 of ledger abc under epoch 1 after epoch 2"),
+        (_link_broken, "entry 4 of ledger abc does not link to entry 3"),
+        (_epoch_goes_back, "has epoch 1, but the previous one has epoch 2"),
+        (_more_on_disk_than_may_be, "has entry 9 on disk, but the last acknowledged one is 6"),
+        (_old_epoch_taken_after_the_new_one, "entry 3 of ledger abc at epoch 1 after epoch 2"),
     ],
 )
 def test_wrong_evidence_fails(hurt: Callable[[Story], None], says: str) -> None:
@@ -149,9 +149,9 @@ def _no_registrations_logged(story: Story) -> None:
 @pytest.mark.parametrize(
     ("hurt", "says"),
     [
-        (_no_log_of_an_entry, "entry 2 of ledger abc is in no log"),
-        (_nobody_looked_at_the_guest, "entry 1 of ledger 1 is in no log"),
-        (_no_registrations_logged, "names no registrations"),
+        (_no_log_of_an_entry, "entry 2 of ledger abc is missing"),
+        (_nobody_looked_at_the_guest, "entry 1 of ledger 1 is missing"),
+        (_no_registrations_logged, "no registrations"),
     ],
 )
 def test_evidence_that_is_missing_is_no_success(hurt: Callable[[Story], None], says: str) -> None:

@@ -57,7 +57,7 @@ MIGRATION = "0 vm a on node1\n5 migrate a to node2\n"
     ],
 )
 def test_what_no_real_lab_can_do_is_refused_with_the_reason(words: str) -> None:
-    with pytest.raises(LabError, match="play it on simulated"):
+    with pytest.raises(LabError, match="--fabric simulated"):
         topology_for(parse(words))
 
 
