@@ -1,13 +1,14 @@
-"""What guests read from their disks is what was written last: a part of I4.
+"""Linearizability of each disk block, which is part of I4.
 
-The accesses of a block are right if they can have happened one after the other, each between its
-begin and its end, so that every read finds what the write before it left. Guests seal what they
-write, so no two writes are the same. Then no order has to be searched for: it is enough to know how
-long each value stayed (Gibbons and Korach, Testing Shared Memories, SIAM Journal on Computing 26,
-1997; Golab, Li and Shah, Analyzing Consistency Properties for Fun and Profit, PODC 2011).
+The accesses to a block are linearizable if they can be ordered, each within its own interval, so
+that every read returns the preceding write. Guests checksum what they write, so written values are
+unique. No search for an order is then needed: it is enough to compare the zones in which the values
+were current (Gibbons and Korach, Testing Shared Memories, SIAM Journal on Computing 26, 1997;
+Golab, Li and Shah, Analyzing Consistency Properties for Fun and Profit, PODC 2011).
 
-A write that was never answered may have been done or not, and counts if it was ever read. Then it
-was done before the next copy of its VM had read anything: from then on nobody else may write.
+An unacknowledged write may or may not have taken effect, and counts only if its value was read. It
+must then have taken effect before the next copy of the VM completed its first access, because the
+old copy is fenced from that point on.
 """
 
 import math
@@ -21,13 +22,15 @@ from lab.checker.finding import Contradiction, Unjudged, against
 from lab.checker.record import Access, Event, Guest, Record
 
 DELETED = 9031
-"""Event: a VM was deleted, and its disk with it."""
+"""The event id for a VM that was deleted together with its disk."""
 
 
 @dataclass(frozen=True, slots=True)
 class Stay:
-    """One value in its block: by `came_s` it was there, and still at `left_s` or later. `came` and
-    `left` are the accesses that say so. `since_s` to `until_s`: when it was being written.
+    """The zone of one value: the block held it by `came_s`, and still at `left_s` or later.
+
+    `came` and `left` are the accesses that show this. The value was being written from `since_s` to
+    `until_s`.
     """
 
     value: str
@@ -38,25 +41,27 @@ class Stay:
     since_s: float
     until_s: float
     is_repeated: bool
-    """It was written more than once."""
+    """The value was written more than once."""
 
     @property
     def is_long(self) -> bool:
-        """Whether it is certain that it was there for a while, and not just for a moment."""
+        """Whether the block certainly held the value for an interval, and not only for an
+        instant.
+        """
         return self.came_s < self.left_s
 
 
 def reads_find_the_last_write(record: Record) -> Iterator[Contradiction]:
-    """Of every block. One that was given a value again after another one is not judged."""
+    """Check every block, except those to which an earlier value was written again."""
     accesses = record.of(Access)
     if not accesses:
-        raise Unjudged("nobody saw what guests read and wrote")
+        raise Unjudged("the record has no disk accesses")
     replaced_s = replacements(accesses)
     missed = {line.vm for line in accesses if line.missed} | hidden(record)
     deleted = [event for event in record.of(Event) if event.id == DELETED]
     blocks: defaultdict[tuple[str, int, int], list[Access]] = defaultdict(list)
     for line in accesses:
-        # Who has the name of a VM that was deleted has a disk of its own.
+        # A new VM with the name of a deleted one has a different disk.
         disk = sum(event.vm == line.vm and event.at < line.began_s for event in deleted)
         blocks[line.vm, disk, line.block].append(line)
     judged = 0
@@ -68,21 +73,21 @@ def reads_find_the_last_write(record: Record) -> Iterator[Contradiction]:
         where = f"block {block} of {vm}"
         for one in stays:
             if one.came_s < one.since_s:
-                text = f"{where} had {one.value or 'nothing'} before that was written"
+                text = f"{where} held {one.value or 'zeros'} before that value was written"
                 yield against(text, one.came, one.left)
         for one, other in contradicting(stays):
             text = (
-                f"{where} has {one.value or 'nothing'} again, though {other.value or 'nothing'} had"
-                " come in its place"
+                f"{where} holds {one.value or 'zeros'} again after it was overwritten with "
+                f"{other.value or 'zeros'}"
             )
             yield against(text, one.came, other.came, other.left, one.left)
     if not judged:
-        raise Unjudged("each block was given a value again that it had had before")
+        raise Unjudged("every block had an earlier value written to it again")
 
 
 def hidden(record: Record) -> set[str]:
-    """VMs of which a copy may have written that nobody saw: it lived for a moment, between two that
-    were seen. Each has an epoch of its own.
+    """Return the VMs with a gap in their observed epochs: a short-lived copy may have written
+    unobserved.
     """
     ran: defaultdict[str, set[int]] = defaultdict(set)
     for guest in record.of(Guest):
@@ -92,7 +97,9 @@ def hidden(record: Record) -> set[str]:
 
 
 def replacements(accesses: Iterable[Access]) -> dict[str, float]:
-    """By copy, when another one of its VM had read something, after which it asked for no more."""
+    """Return for each copy when another copy of its VM first completed an access, if that was after
+    its own last request, and else infinity.
+    """
     asked_s: dict[str, float] = {}
     copies: dict[str, str] = {}
     heard_s: defaultdict[str, dict[str, float]] = defaultdict(dict)
@@ -114,8 +121,10 @@ def replacements(accesses: Iterable[Access]) -> dict[str, float]:
 def stays_of(
     accesses: Iterable[Access], replaced_s: Mapping[str, float], is_whole: bool = True
 ) -> Iterator[Stay]:
-    """Of each value of a block. What nobody was seen to write was there before; unless writes were
-    missed (not `is_whole`): then it came at some time before it was first read.
+    """Yield the zone of each value of a block.
+
+    A value without an observed write is the initial one. If writes were missed (`is_complete` is
+    false), it may instead have been written at any time before its first read.
     """
     writes: defaultdict[str, list[Access]] = defaultdict(list)
     reads: defaultdict[str, list[Access]] = defaultdict(list)
@@ -132,7 +141,7 @@ def stays_of(
             for line in asked
         ]
         if not done and asked and seen:
-            # One of those that were not answered was done, nobody knows which.
+            # One of the unacknowledged writes took effect, but it is unknown which.
             done = [replace(min(asked, key=_began), ended_s=max(ends_s))]
         if asked and not done:
             continue
@@ -150,7 +159,7 @@ def stays_of(
 
 
 def has_returned(stays: Iterable[Stay]) -> bool:
-    """Whether a value was written again after another one, or while that was written."""
+    """Return whether a value was written again after or during the write of another one."""
     any_s = repeated_s = -math.inf
     for stay in sorted(stays, key=lambda stay: stay.since_s):
         if stay.since_s <= (any_s if stay.is_repeated else repeated_s) > -math.inf:
@@ -162,8 +171,10 @@ def has_returned(stays: Iterable[Stay]) -> bool:
 
 
 def contradicting(stays: Sequence[Stay]) -> Iterator[tuple[Stay, Stay]]:
-    """Pairs of which each was there before the other one had left, so that neither can have been
-    the first. If there is no such pair, there is an order that explains all accesses.
+    """Yield pairs of zones of which each began before the other ended, so that neither can be
+    first.
+
+    The accesses are linearizable if there is no such pair.
     """
     long = sorted((stay for stay in stays if stay.is_long), key=lambda stay: stay.came_s)
     for before, after in pairwise(long):

@@ -1,4 +1,4 @@
-"""When each copy of a VM ran: one at a time, and nothing lost from one to the next: I1, I4, I17."""
+"""Rules on the copies of a VM: one runs at a time (I1, I17), and no ledger entry is lost (I4)."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
@@ -9,8 +9,9 @@ from lab.checker.record import Guest, Record
 
 @dataclass(slots=True)
 class Run:
-    """A copy ran without a pause from `first` to `last`, and certainly from `began_s` to
-    `ended_s`.
+    """An interval in which a copy ran without a pause.
+
+    `first` and `last` are its record lines. It certainly ran from `began_s` to `ended_s`.
     """
 
     first: Guest
@@ -24,11 +25,11 @@ class Run:
 
     @property
     def place(self) -> str:
-        return f"on {self.first.node} under epoch {self.first.epoch}"
+        return f"on {self.first.node} at epoch {self.first.epoch}"
 
 
 def runs_of(copies: Iterable[Sequence[Guest]]) -> list[Run]:
-    """Of one VM, by when they began. A copy that is seen later to have run until then did."""
+    """Return the runs of one VM's copies, sorted by start. Later lines may extend a run."""
     runs: list[Run] = []
     for copy in copies:
         run: Run | None = None
@@ -40,9 +41,7 @@ def runs_of(copies: Iterable[Sequence[Guest]]) -> list[Run]:
 
 
 def followed(run: Run | None, line: Guest) -> Run | None:
-    """The run that a copy is or was in once this was seen of it: a new one, or the same, which may
-    be longer by now.
-    """
+    """Apply a line to a copy's latest run. Return a new run, or the same one, possibly extended."""
     if line.does == "runs" and (run is None or run.began_s != line.since_s):
         run = Run(line, line, line.since_s, line.since_s)
     if run is not None and line.ran_s is not None:
@@ -52,7 +51,10 @@ def followed(run: Run | None, line: Guest) -> Run | None:
 
 
 def at_once(vm: str, first: Run, second: Run) -> Contradiction | None:
-    """Of two copies of a VM, in the order in which they began, if the first ran on."""
+    """Return a violation if two runs of different copies overlap.
+
+    `first` must be the earlier one.
+    """
     if first.copy == second.copy or second.began_s >= first.ended_s:
         return None
     both_s = min(second.ended_s, first.ended_s) - second.began_s
@@ -61,14 +63,14 @@ def at_once(vm: str, first: Run, second: Run) -> Contradiction | None:
 
 
 def copies_by_vm(record: Record) -> dict[str, list[list[Guest]]]:
-    """What was seen of each copy of each VM; Unjudged if nothing was."""
+    """Return the lines of each copy of each VM. Raises NotCheckable if there are none."""
     if not record.copies:
-        raise Unjudged("no guest was seen")
+        raise Unjudged("the record has no guests")
     return record.copies
 
 
 def one_copy_runs(record: Record) -> Iterator[Contradiction]:
-    """I1: no copy begins to run while another one runs. Each pair of copies is told of once."""
+    """I1: no copy starts while another one runs. Each pair of copies is reported once."""
     for vm, copies in copies_by_vm(record).items():
         told = set[tuple[str, str]]()
         longest: Run | None = None
@@ -82,8 +84,9 @@ def one_copy_runs(record: Record) -> Iterator[Contradiction]:
 
 
 def others_cannot_run(record: Record) -> Iterator[Contradiction]:
-    """I17: when a copy begins, each other one has stopped, or the lease that it was last seen to
-    have is over: a process that sleeps may wake.
+    """I17: when a copy starts, every other copy has stopped or its last observed lease has expired.
+
+    A copy whose process is merely suspended could resume within its lease.
     """
     for vm, copies in copies_by_vm(record).items():
         for seen in copies:
@@ -94,15 +97,18 @@ def others_cannot_run(record: Record) -> Iterator[Contradiction]:
                 last = _at(other, began.since_s)
                 if last is not None and last.does == "runs" and last.until_s > began.since_s:
                     yield against(
-                        f"{vm} begins on {began.node} while it may run on {last.node} for"
-                        f" {last.until_s - began.since_s:.3f} s more",
+                        f"{vm} starts on {began.node} while it could still run on {last.node} for "
+                        f"{last.until_s - began.since_s:.3f} s",
                         last,
                         began,
                     )
 
 
 def _at(lines: list[Guest], when_s: float) -> Guest | None:
-    """What a copy did at that moment, with what was known of it by then."""
+    """Return the line for a copy's state at that time.
+
+    For a running copy, use only lines written by then.
+    """
     known = [line for line in lines if line.since_s <= when_s]
     if not known or known[-1].does != "runs":
         return known[-1] if known else None
@@ -110,23 +116,25 @@ def _at(lines: list[Guest], when_s: float) -> Guest | None:
 
 
 def entries_stay(record: Record) -> Iterator[Contradiction]:
-    """I4: a ledger counts an entry once the disk has acknowledged it, one after the other. So its
-    entries are a total order, and whoever reads them later finds all that were ever counted.
+    """I4: every new copy of a ledger guest finds all entries that were acknowledged before.
+
+    A ledger counts an entry once the disk has acknowledged it, strictly in order, so comparing
+    counts is enough.
     """
     books = [line for line in record.of(Guest) if line.entries is not None]
     if not books:
-        raise Unjudged("no guest kept a ledger")
+        raise Unjudged("the record has no ledger guests")
     most: dict[str, Guest] = {}
     begun = set[str]()
     for line in books:
         entries, known = line.entries or 0, most.get(line.vm)
         if not entries or line.does != "runs":
-            continue  # it still reads its disk, or its memory is still on its way
+            continue  # it is still reading its disk, or its memory is still being transferred
         counted = 0 if known is None else known.entries or 0
         if known is not None and entries < counted and line.copy not in begun:
             yield against(
-                f"{line.vm} had counted {counted} entries on {known.node} and finds {entries} on"
-                f" {line.node}",
+                f"{line.vm} finds the ledger at entry {entries} on {line.node}, but entry "
+                f"{counted} was acknowledged on {known.node}",
                 known,
                 line,
             )

@@ -1,4 +1,4 @@
-"""What a rule says of a record: the lines that contradict each other, or why it says nothing."""
+"""What a rule can report: violations, or that the record cannot be checked."""
 
 import enum
 from dataclasses import dataclass
@@ -7,7 +7,7 @@ from lab.checker.record import Line
 
 
 class Verdict(enum.Enum):
-    """Of one invariant."""
+    """The verdict on one invariant. The values appear in `hvlab check --json`."""
 
     KEPT = "kept"
     BROKEN = "broken"
@@ -15,12 +15,12 @@ class Verdict(enum.Enum):
 
 
 class Unjudged(Exception):
-    """The record has nothing that could show this invariant broken; its text says what it lacks."""
+    """The record lacks the evidence for this invariant. The message says what is missing."""
 
 
 @dataclass(frozen=True, slots=True)
 class Contradiction:
-    """Lines that cannot all be true of a lab that keeps its promises, and what they say."""
+    """A violation: its description, and the numbers of the record lines that show it."""
 
     text: str
     lines: tuple[int, ...]

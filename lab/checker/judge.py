@@ -1,4 +1,7 @@
-"""Every invariant with its rule, and what they say together of one record."""
+"""The list of invariants with their rules, and the check of a whole record.
+
+The titles summarize docs/reference/invariants.md.
+"""
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
@@ -12,7 +15,7 @@ Rule = Callable[[Record], Iterable[Contradiction]]
 
 @dataclass(frozen=True, slots=True)
 class Invariant:
-    """`by_votes`: it rests on votes, and so counts only until an operator runs on by oath."""
+    """An invariant and its rule. One that `needs_quorum` is checked only until quorum is forced."""
 
     id: str
     promise: str
@@ -22,7 +25,7 @@ class Invariant:
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """What came of one invariant. `why`: what was missing, if it could not be judged."""
+    """The result for one invariant. `reason` says why it could not be checked."""
 
     invariant: Invariant
     verdict: Verdict
@@ -31,7 +34,7 @@ class Finding:
 
 
 def never(why: str) -> Rule:
-    """Of an invariant that no record can show."""
+    """Return a rule for an invariant that no record can show."""
 
     def rule(_: Record) -> Iterator[Contradiction]:
         raise Unjudged(why)
@@ -40,7 +43,7 @@ def never(why: str) -> Rule:
 
 
 def all_of(*rules: Rule) -> Rule:
-    """Of an invariant that more than one kind of evidence can show broken: whatever there is."""
+    """Combine rules for one invariant. The result is checkable if any of them is."""
 
     def rule(record: Record) -> Iterator[Contradiction]:
         lacks = list[str]()
@@ -57,43 +60,91 @@ def all_of(*rules: Rule) -> Rule:
 
 INVARIANTS = (
     Invariant("I1", "At most one copy of a VM runs", copies.one_copy_runs, True),
-    Invariant("I2", "Epochs only grow, and each has one owner", owners.one_owner_an_epoch, True),
     Invariant(
-        "I3", "No disk takes a write of a deposed owner", owners.deposed_owners_write_nothing
+        "I2",
+        "A VM's epoch never decreases, and each epoch has one owner",
+        owners.one_owner_an_epoch,
+        True,
+    ),
+    Invariant(
+        "I3", "No disk accepts a write from a replaced owner", owners.deposed_owners_write_nothing
     ),
     Invariant(
         "I4",
         "No acknowledged write is lost",
         all_of(copies.entries_stay, blocks.reads_find_the_last_write),
     ),
-    Invariant("I5", "Memory is the same at both ends", migrations.memory_is_the_same),
-    Invariant("I6", "An aborted migration leaves nothing behind", migrations.nothing_is_left),
-    Invariant("I7", "Views hold by a majority of votes", votes.views_have_quorum),
-    Invariant("I8", "A term has one leader", owners.one_leader_a_term),
-    Invariant("I9", "A migration is decided once, for all", migrations.decided_once),
-    Invariant("I10", "A guest is free after its migration", migrations.source_is_free),
-    Invariant("I11", "A shared volume has one owner", owners.one_owner_of_a_volume),
-    Invariant("I12", "Nodes migrate no more VMs than they may", limits.places_are_kept),
-    Invariant("I13", "Pages travel over networks that may be used", limits.networks_are_allowed),
-    Invariant("I14", "Hostile bytes do no harm", never("a record has none; see make fuzz")),
-    Invariant("I15", "Encrypted means encrypted", never("a record has no packets")),
-    Invariant("I16", "A moved guest goes on where it was", migrations.work_goes_on),
-    Invariant("I17", "No VM starts while another copy could run", copies.others_cannot_run, True),
-    Invariant("I18", "No quorum forgets what was decided", votes.nobody_forgets_a_view, True),
-    Invariant("L1", "A dead node is missed in time", recovery.the_dead_are_missed),
-    Invariant("L2", "Its VMs start again in time", recovery.lost_guests_start_again),
-    Invariant("L3", "No living node is sent away", recovery.the_living_stay),
+    Invariant(
+        "I5",
+        "After a migration the target has the same memory as the source",
+        migrations.memory_is_the_same,
+    ),
+    Invariant(
+        "I6", "An aborted migration leaves nothing on its target", migrations.nothing_is_left
+    ),
+    Invariant(
+        "I7", "A view takes effect only with a majority of the votes", votes.views_have_quorum
+    ),
+    Invariant("I8", "Each term has one leader, and terms never decrease", owners.one_leader_a_term),
+    Invariant("I9", "A migration is decided once", migrations.decided_once),
+    Invariant(
+        "I10", "A guest is not paused or throttled after its migration", migrations.source_is_free
+    ),
+    Invariant("I11", "A shared volume has one owner in each epoch", owners.one_owner_of_a_volume),
+    Invariant(
+        "I12", "A node takes part in at most MigrationsPerNode migrations", limits.places_are_kept
+    ),
+    Invariant(
+        "I13",
+        "Pages travel only over networks enabled for live migration",
+        limits.networks_are_allowed,
+    ),
+    Invariant(
+        "I14",
+        "Malformed input ends in a typed error",
+        never("a record has no raw input; see make fuzz"),
+    ),
+    Invariant(
+        "I15",
+        "An encrypted migration sends no pages or token in clear text",
+        never("a record has no packets"),
+    ),
+    Invariant("I16", "A migrated guest continues from where it stopped", migrations.work_goes_on),
+    Invariant(
+        "I17",
+        "No copy of a VM starts while another could still run",
+        copies.others_cannot_run,
+        True,
+    ),
+    Invariant(
+        "I18", "No quorum forgets a view that took effect", votes.nobody_forgets_a_view, True
+    ),
+    Invariant(
+        "L1", "A dead node is removed within the failover bound", recovery.the_dead_are_missed
+    ),
+    Invariant(
+        "L2",
+        "The VMs of a dead node start elsewhere within that bound",
+        recovery.lost_guests_start_again,
+    ),
+    Invariant("L3", "A node that runs and is reachable is not removed", recovery.the_living_stay),
     Invariant("L4", "Every migration ends", limits.migrations_end),
-    Invariant("L5", "Queues of migrations move", recovery.queues_move),
-    Invariant("L6", "Nothing is left over once all has healed", recovery.nothing_is_left_over),
-    Invariant("L7", "Blackouts are as short as was aimed at", never("see hvlab bench goals")),
-    Invariant("L8", "Nothing leaks over many rounds", never("a record does not weigh programs")),
+    Invariant("L5", "A queued migration starts when no other is running", recovery.queues_move),
+    Invariant(
+        "L6",
+        "After all faults have healed, each VM is only on its owner's node",
+        recovery.nothing_is_left_over,
+    ),
+    Invariant("L7", "Blackouts stay within their targets", never("see hvlab bench goals")),
+    Invariant(
+        "L8", "Repeated operations do not leak resources", never("a record has no resource usage")
+    ),
 )
 
 
 @dataclass(frozen=True, slots=True)
 class Judgement:
-    """All findings, and why nothing can be said of the whole; empty if it can."""
+    """The findings for all invariants, and why the check as a whole is inconclusive, if it is."""
 
     findings: tuple[Finding, ...]
     doubt: str
@@ -104,14 +155,14 @@ class Judgement:
 
 
 def judged(record: Record) -> Judgement:
-    """What a record shows. What it lacks never counts as kept."""
+    """Check all invariants. One for which the record has no evidence never counts as holding."""
     forced = next((view for view in record.of(View) if view.forced), None)
     findings = tuple(_judged(one, record, forced) for one in INVARIANTS)
     doubt = ""
     if findings[0].verdict is Verdict.NOT_JUDGED:
-        doubt = f"it is not known whether a VM ran twice: {findings[0].why}"
+        doubt = f"cannot tell whether a VM ran twice: {findings[0].why}"
     elif not record.of(End):
-        doubt = "the record breaks off: what came after its last line is not known"
+        doubt = "the record is truncated: it has no end line"
     return Judgement(findings, doubt)
 
 
@@ -125,6 +176,6 @@ def _judged(invariant: Invariant, record: Record, forced: View | None) -> Findin
     if found:
         return Finding(invariant, Verdict.BROKEN, found)
     if forced is not None and is_exempt:
-        oath = f"from line {forced.number} on, an operator has sworn that no other node runs"
+        oath = f"quorum was forced at line {forced.number}"
         return Finding(invariant, Verdict.NOT_JUDGED, why=oath)
     return Finding(invariant, Verdict.KEPT)

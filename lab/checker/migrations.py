@@ -1,4 +1,4 @@
-"""What a migration leaves behind, whichever way it ended: I5, I6, I9, I10, I16."""
+"""Rules on the outcome of a migration: I5, I6, I9, I10 and I16."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -7,15 +7,15 @@ from lab.checker.finding import Contradiction, Unjudged, against
 from lab.checker.record import Attempt, Event, Guest, Record
 
 COMMITTED, ABORTED = (20418,), (21502, 9040)
-"""Events that say how a migration ended."""
+"""The ids of events that report a migration's outcome."""
 
 REMOVED = 1135
-"""The event of a node that was removed from the cluster."""
+"""The event id for a node that was removed from the cluster."""
 
 
 @dataclass(frozen=True, slots=True)
 class Move:
-    """One attempt: when it was decided, and what was last seen of it."""
+    """One attempt: the first line that shows its decision, and its last line."""
 
     decided: Attempt | None
     last: Attempt
@@ -26,7 +26,10 @@ class Move:
 
 
 def moves_of(record: Record) -> list[Move]:
-    """Every attempt that began, by when it was first seen; Unjudged if none did."""
+    """Return the attempts that started, in order of appearance.
+
+    Raises NotCheckable if there are none.
+    """
     found: dict[int, Move] = {}
     for line in record.of(Attempt):
         before = found.get(line.attempt)
@@ -36,18 +39,20 @@ def moves_of(record: Record) -> list[Move]:
         found[line.attempt] = Move(decided, line)
     begun = [move for move in found.values() if move.last.ended_s != move.last.began_s]
     if not begun:
-        raise Unjudged("there was no migration")
+        raise Unjudged("the record has no migrations")
     return begun
 
 
 def copies_on(record: Record, vm: str, node: str) -> list[list[Guest]]:
-    """What was seen of each copy of a VM on a node."""
+    """Return the lines of each copy of a VM on a node."""
     return [copy for copy in record.copies.get(vm, ()) if copy[0].node == node]
 
 
 def made_for(record: Record, move: Move) -> Sequence[Guest]:
-    """What was seen of the copy that the target made for this attempt; empty if nothing was. A VM
-    that is started there once the attempt has ended is another one, also if its end was seen later.
+    """Return the lines of the copy that the target created for this attempt, if any.
+
+    A copy that starts there after the attempt has ended does not count, even if the end was
+    recorded later.
     """
     until_s = (move.decided or move.last).at
     if move.last.ended_s is not None:
@@ -59,7 +64,7 @@ def made_for(record: Record, move: Move) -> Sequence[Guest]:
 
 
 def moved_from(record: Record, move: Move) -> Sequence[Guest]:
-    """What was seen of the copy that was on the source when it began; empty if nothing was."""
+    """Return the lines of the copy that was on the source when the attempt started, if any."""
     began_s = move.last.began_s
     for copy in copies_on(record, move.last.vm, move.last.source):
         if copy[0].since_s < began_s and (copy[-1].does != "gone" or copy[-1].since_s > began_s):
@@ -68,11 +73,11 @@ def moved_from(record: Record, move: Move) -> Sequence[Guest]:
 
 
 def was_sent_away(record: Record, last: Attempt, node: str) -> bool:
-    """Whether that end of a migration was removed from the cluster before all was over. It cannot
-    know how it ended: what it has of it goes when it is back.
+    """Return whether the node was removed from the cluster before the migration ended.
 
-    The view may have been seen a little later than it held, and much later where the coordinator
-    slept; the log has the time at which it was so.
+    Such a node cannot learn the outcome, and cleans up only when it rejoins. A view may be recorded
+    late, especially if the coordinator was paused, so the event log, which has the true time, is
+    checked too.
     """
     ended_s = last.ended_s or last.at
     late_s = ended_s + record.lab.late_s
@@ -84,17 +89,19 @@ def was_sent_away(record: Record, last: Attempt, node: str) -> bool:
 
 
 def memory_is_the_same(record: Record) -> Iterator[Contradiction]:
-    """I5: memory that was compared at the switch was the same at both ends."""
+    """I5: memory that was verified at switchover was identical on source and target."""
     compared = [move.last for move in moves_of(record) if move.last.verified is not None]
     if not compared:
-        raise Unjudged("no migration compared the memory at its ends")
+        raise Unjudged("no migration verified its memory")
     for line in compared:
         if line.decision == "committed" and not line.verified:
-            yield against(f"{line.vm} was handed over with memory that differed", line)
+            yield against(
+                f"{line.vm} was handed over although its memory failed verification", line
+            )
 
 
 def nothing_is_left(record: Record) -> Iterator[Contradiction]:
-    """I6: an attempt that was aborted has run nothing on its target, and leaves nothing there."""
+    """I6: an aborted attempt runs nothing on its target and leaves nothing there."""
     late_s = record.lab.late_s
     aborted = [move for move in moves_of(record) if move.last.decision == "aborted"]
     if not aborted:
@@ -114,7 +121,7 @@ def nothing_is_left(record: Record) -> Iterator[Contradiction]:
 
 
 def decided_once(record: Record) -> Iterator[Contradiction]:
-    """I9: an attempt is decided once; its row, the event log and both ends say the same."""
+    """I9: an attempt is decided once, and its row, the event log and the source agree."""
     said = [event for event in record.of(Event) if event.id in (*COMMITTED, *ABORTED)]
     for move in moves_of(record):
         if move.decided is None:
@@ -123,30 +130,34 @@ def decided_once(record: Record) -> Iterator[Contradiction]:
         rows = [line for line in record.of(Attempt) if line.attempt == move.last.attempt]
         for line in rows[rows.index(move.decided) :]:
             if line.decision != move.decided.decision:
-                text = f"{name} was {move.decided.decision} and is {line.decision}"
+                text = f"{name} changed from {move.decided.decision} to {line.decision}"
                 yield against(text, move.decided, line)
                 break
         for event in said:
             if event.attempt == move.last.attempt and (
                 (event.id in COMMITTED) != (move.decided.decision == "committed")
             ):
-                text = f"{name} is {move.decided.decision}, and event {event.id} says otherwise"
+                text = (
+                    f"{name} was {move.decided.decision}, but event {event.id} reports the opposite"
+                )
                 yield against(text, move.decided, event)
         yield from _runs_on(record, move, name)
 
 
 def _runs_on(record: Record, move: Move, name: str) -> Iterator[Contradiction]:
-    """The source takes a committed migration for an aborted one."""
+    """Find a source that resumes its guest after the migration was committed."""
     if not move.is_committed or move.decided is None:
         return
     for line in moved_from(record, move):
         if line.does == "runs" and line.since_s > move.decided.at:
-            yield against(f"{name} was committed, and its source runs on", move.decided, line)
+            yield against(
+                f"{name} was committed, but the guest resumed on the source", move.decided, line
+            )
             break
 
 
 def source_is_free(record: Record) -> Iterator[Contradiction]:
-    """I10: once a migration has ended, its guest is not held for it and has all of its time."""
+    """I10: after a migration has ended, its guest is no longer paused or throttled for it."""
     late_s = record.lab.late_s
     moves = moves_of(record)
     for move in moves:
@@ -158,14 +169,16 @@ def source_is_free(record: Record) -> Iterator[Contradiction]:
         for line in moved_from(record, move):
             is_over = ended_s + late_s < line.at < next_s and line.does != "gone"
             if is_over and (line.held or line.slowed):
-                what = "held" if line.held else f"slowed by {line.slowed:.0%}"
+                what = "paused" if line.held else f"throttled by {line.slowed:.0%}"
                 text = f"{line.vm} is still {what} for a migration that has ended"
                 yield against(text, move.last, line)
                 break
 
 
 def work_goes_on(record: Record) -> Iterator[Contradiction]:
-    """I16: what runs on the target of a committed migration goes on where its source stopped."""
+    """I16: the guest on the target of a committed migration continues from the source's step
+    count.
+    """
     moves = [move for move in moves_of(record) if move.is_committed]
     if not moves:
         raise Unjudged("no migration was committed")
@@ -182,8 +195,8 @@ def work_goes_on(record: Record) -> Iterator[Contradiction]:
         steps, _, most = max(before, default=(0, 0, there))
         if there.steps < steps:
             yield against(
-                f"{move.last.vm} had done {steps} steps on {most.node} and goes on with"
-                f" {there.steps} on {there.node}",
+                f"{move.last.vm} reached step {steps} on {most.node} but continues from step "
+                f"{there.steps} on {there.node}",
                 most,
                 there,
             )

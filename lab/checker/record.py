@@ -1,8 +1,8 @@
-"""A record of a lab: one JSON object a line, each something that somebody saw
-(docs/reference/checker.md).
+"""The run record: one JSON object per line, each an observation of a lab.
 
-Times are seconds on one clock; `at` is when it was so, or was seen. What a line does not know is
-null, or left out.
+The format is described in docs/reference/checker.md; field names are part of it. Times are seconds
+on one clock, and `at` is when the fact occurred or was observed. Unknown values are null or
+omitted.
 """
 
 import dataclasses
@@ -17,7 +17,7 @@ from pydantic import TypeAdapter, ValidationError
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Line:
-    """`number` is its place in the record, from 1; it is not written."""
+    """A line of the record. `number` is its position, counted from 1, and is not written."""
 
     what: ClassVar[str] = ""
     at: float
@@ -26,10 +26,10 @@ class Line:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Lab(Line):
-    """The first line: of what this is a record, and what its clocks are set to.
+    """The first line: the lab's name and timing.
 
-    `late_s`: how long after it was so something may have been seen. `places`: how many migrations a
-    node may take part in.
+    `late_s` is the maximum delay between a fact and its observation. `places` is the number of
+    migration slots per node.
     """
 
     what: ClassVar[str] = "lab"
@@ -43,10 +43,11 @@ class Lab(Line):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Guest(Line):
-    """One copy of a VM: what it does, since when, and when it was last known to run.
+    """One copy of a VM: its state (`does`), since when, and when it was last known to run.
 
-    `until_s` is the end of its node's lease, `entries` how many a ledger has counted, `slowed` the
-    share of its time that a migration takes from it. `copy` is a name that no other copy ever has.
+    `stands` means paused. `until_s` is the end of its node's lease, `entries` the number of
+    acknowledged ledger entries, and `slowed` the fraction by which a migration throttles it. `copy`
+    is unique to this copy.
     """
 
     what: ClassVar[str] = "guest"
@@ -61,14 +62,17 @@ class Guest(Line):
     steps: int | None = None
     entries: int | None = None
     held: bool = False
-    """A migration holds it."""
+    """A migration has paused it."""
 
     slowed: float = 0.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Owner(Line):
-    """Whose a VM or a volume is from now on, as the store says."""
+    """The owner of a VM or volume from now on, according to the store.
+
+    `life` is its incarnation.
+    """
 
     what: ClassVar[str] = "owner"
     kind: Literal["vm", "volume"]
@@ -80,7 +84,7 @@ class Owner(Line):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Leader(Line):
-    """A coordinator decides, under this term."""
+    """A coordinator leads in this term."""
 
     what: ClassVar[str] = "leader"
     name: str
@@ -89,7 +93,10 @@ class Leader(Line):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class View(Line):
-    """The newest membership: `votes` are those of each configured node, member or not."""
+    """The newest view.
+
+    `holds` means committed; `votes` covers all configured nodes, members or not.
+    """
 
     what: ClassVar[str] = "view"
     view: int
@@ -103,9 +110,7 @@ class View(Line):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Program(Line):
-    """A node or a coordinator as a process, and what a node has on its disk: the highest term and
-    the newest view that it knows.
-    """
+    """The state of a program's process and, for a node, the highest term and view on its disk."""
 
     what: ClassVar[str] = "program"
     name: str
@@ -116,7 +121,7 @@ class Program(Line):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Witness(Line):
-    """The newest view that a witness has been told of."""
+    """The newest view stored in a witness."""
 
     what: ClassVar[str] = "witness"
     name: str
@@ -125,7 +130,9 @@ class Witness(Line):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Wires(Line):
-    """How many ways between programs, to the store, the witness or the disks are hurt now."""
+    """The number of active faults on links between programs, or to the store, the witness or the
+    disks.
+    """
 
     what: ClassVar[str] = "wires"
     hurt: int
@@ -133,7 +140,7 @@ class Wires(Line):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Attempt(Line):
-    """A migration, told anew whenever it changes. `ended_s`: when both ends had cleaned up."""
+    """A migration attempt, written on every change. `ended_s` is when both nodes had cleaned up."""
 
     what: ClassVar[str] = "attempt"
     attempt: int
@@ -149,7 +156,7 @@ class Attempt(Line):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Networks(Line):
-    """Which networks live migration may use from now on, the first to try first."""
+    """The networks enabled for live migration from now on, in order of preference."""
 
     what: ClassVar[str] = "networks"
     names: tuple[str, ...]
@@ -166,8 +173,9 @@ class Keys(Line):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Write(Line):
-    """A disk took a write, in the order of the disk. `epoch`: of the VM or volume that it was made
-    for, as the writing `life` of a node believed.
+    """A write that a disk accepted, in the disk's order.
+
+    `epoch` is that of the VM or volume, as known to the writing incarnation `life`.
     """
 
     what: ClassVar[str] = "write"
@@ -181,8 +189,10 @@ class Write(Line):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Access(Line):
-    """A guest read or wrote a block of its disk, in blocks as that guest has them. `value` stands
-    for all that was in it, and is empty for zeros. Without `ended_s` no answer ever came.
+    """A guest's read or write of one block, numbered as the guest sees its disk.
+
+    `value` identifies the content and is empty for zeros. `ended_s` is None if the access never
+    completed.
     """
 
     what: ClassVar[str] = "access"
@@ -194,12 +204,12 @@ class Access(Line):
     began_s: float
     ended_s: float | None = None
     missed: int = 0
-    """How many of this copy nobody saw since the one before."""
+    """The number of this copy's accesses that went unobserved since the previous line."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Event(Line):
-    """A line of the event log, as `hvlab events --json` prints it; it needs no `what`."""
+    """An entry of the event log, as `hvlab events --json` prints it. `what` may be omitted."""
 
     what: ClassVar[str] = "event"
     id: int
@@ -212,7 +222,7 @@ class Event(Line):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class End(Line):
-    """The last line: whoever recorded has come to its end in order."""
+    """The last line, which shows that recording ended normally."""
 
     what: ClassVar[str] = "end"
 
@@ -227,11 +237,11 @@ L = TypeVar("L", bound=Line)
 
 
 class NoRecord(ValueError):
-    """It cannot be read; the sentence names the line and what is wrong with it."""
+    """The input is not a valid record. The message names the line and the error."""
 
 
 class Record:
-    """What was seen, by kind and in order."""
+    """The lines of a record, in order and indexed by type."""
 
     def __init__(self, lines: Iterable[Line]) -> None:
         self.lines = tuple(lines)
@@ -243,28 +253,31 @@ class Record:
             if isinstance(line, Guest):
                 copies[line.vm][line.copy].append(line)
         self.copies = {vm: list(seen.values()) for vm, seen in copies.items()}
-        """By VM: what was seen of each of its copies."""
+        """For each VM, the lines of each of its copies."""
 
     def of(self, kind: type[L]) -> Sequence[L]:
         return self._of[kind]
 
     @property
     def lab(self) -> Lab:
-        """The first line; an event log alone has none, and is as good as its times are."""
+        """The `lab` line, or defaults if there is none, as in a plain event log."""
         return next(iter(self.of(Lab)), Lab(at=0.0))
 
     def view_at(self, when_s: float) -> View | None:
-        """The newest view that was known to hold by then."""
+        """Return the newest view that was known to be committed at that time."""
         held = [view for view in self.of(View) if view.holds and view.at <= when_s]
         return held[-1] if held else None
 
     def before(self, number: int) -> "Record":
-        """What had been seen before that line."""
+        """Return the part of the record before this line number."""
         return Record(line for line in self.lines if line.number < number)
 
 
 def read_record(text: Iterable[str]) -> Record:
-    """NoRecord if a line is none of ours; the last one may be torn, and does not count then."""
+    """Parse a record.
+
+    Raises InvalidRecord for an invalid line, but ignores a truncated last line.
+    """
     lines, torn = [], None
     for number, words in enumerate(text, start=1):
         if torn is not None:
@@ -278,7 +291,7 @@ def read_record(text: Iterable[str]) -> Record:
                 raise
             torn = exc
     if not lines:
-        raise NoRecord("it has no lines")
+        raise NoRecord("it is empty")
     return Record(lines)
 
 
@@ -286,12 +299,14 @@ def _line(words: str, number: int) -> Line:
     try:
         data = json.loads(words)
     except ValueError as exc:
-        raise NoRecord(f"line {number} is no JSON") from exc
+        raise NoRecord(f"line {number} is not valid JSON") from exc
     if not isinstance(data, dict):
-        raise NoRecord(f"line {number} is no JSON object")
+        raise NoRecord(f"line {number} is not a JSON object")
     what = data.get("what", Event.what)
     if what not in KINDS:
-        raise NoRecord(f"line {number} tells of {what!r}: known are {', '.join(KINDS)}")
+        raise NoRecord(
+            f"line {number} has the unknown type {what!r}: expected one of {', '.join(KINDS)}"
+        )
     try:
         return KINDS[what].validate_python({**data, "number": number})
     except ValidationError as exc:
@@ -301,7 +316,7 @@ def _line(words: str, number: int) -> Line:
 
 
 def as_text(line: Line) -> str:
-    """The line as it is written, with its end."""
+    """Serialize a line as JSON, with its newline."""
     known = ((one.name, getattr(line, one.name)) for one in dataclasses.fields(line))
     data = {name: value for name, value in known if name != "number" and value is not None}
     return json.dumps({"what": line.what, **data}, separators=(",", ":")) + "\n"

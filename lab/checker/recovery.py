@@ -1,5 +1,6 @@
-"""What must come to pass in time: L1, L2, L3, L5, L6. It is demanded only while nothing else is
-broken, so that it is certain that nothing excuses the delay.
+"""Liveness rules: L1, L2, L3, L5 and L6.
+
+They apply only while no other fault is active, so that nothing else can explain a delay.
 """
 
 import itertools
@@ -19,39 +20,43 @@ from lab.checker.troubles import (
 )
 
 LEFT = (1011, 9022, 9024)
-"""Events of a node that leaves because somebody wants it to."""
+"""The ids of events for a node that leaves at an operator's request."""
 
 EXCUSED = (1203, 1204, 1205, 1254, 9031)
-"""Events of a group that is not to be online, or has no place."""
+"""The ids of events for a group that should not be online or cannot be placed."""
 
 SEEN_S = 0.5
-"""A guest that ran so shortly before its node was seen to be gone ran until the end."""
+"""A guest that ran within this time before its node was seen dead counts as lost with it."""
 
 WAITS, TURNS = 9041, (20417, 21111, 21502, 9040)
-"""Events of a migration that waits for its turn, and of one whose turn has come."""
+"""The ids of events for a migration that is queued, and for one that has left the queue."""
 
 
 @dataclass(frozen=True, slots=True)
 class Loss:
-    """A member was gone for good, and nothing else was wrong; `out_s` is when it must be out."""
+    """The death of a member while no other fault was active.
+
+    `deadline_s` is when recovery is due.
+    """
 
     trouble: Trouble
     out_s: float
 
 
 def the_dead_are_missed(record: Record) -> Iterator[Contradiction]:
-    """L1: a view without a node that is gone holds in time."""
+    """L1: a view without a dead node is committed within the failover bound."""
     for loss in _losses(record, 0.0):
         name, since = loss.trouble.name, loss.trouble.line
         views = [v for v in record.of(View) if v.holds and since.at < v.at <= loss.out_s]
         if all(name in view.members for view in views):
-            text = f"{name} is gone, and still a member {loss.out_s - since.at:.1f} s later"
+            text = f"{name} is still a member {loss.out_s - since.at:.1f} s after it died"
             yield against(text, since, record.view_at(loss.out_s) or since)
 
 
 def lost_guests_start_again(record: Record) -> Iterator[Contradiction]:
-    """L2: the VMs of a node that is gone start elsewhere in time, unless the log says why not. How
-    long one takes to fill its memory is its own affair.
+    """L2: the VMs of a dead node start elsewhere in time, unless the event log says why not.
+
+    The time that a guest takes to fill its memory does not count.
     """
     volumes_s = ANEW_S if any(line.kind == "volume" for line in record.of(Owner)) else 0.0
     for loss in _losses(record, START_S + volumes_s):
@@ -68,12 +73,12 @@ def lost_guests_start_again(record: Record) -> Iterator[Contradiction]:
                 continue
             if not any(since.at < copy[0].since_s <= loss.out_s for copy in copies):
                 waited_s = loss.out_s - since.at
-                text = f"{vm} was lost with {node}, and is nowhere {waited_s:.1f} s later"
+                text = f"{vm} was lost with {node} and has not restarted {waited_s:.1f} s later"
                 yield against(text, before[-1].last, since)
 
 
 def the_living_stay(record: Record) -> Iterator[Contradiction]:
-    """L3: no view leaves out a node that runs and is reached."""
+    """L3: no view removes a node that runs and is reachable."""
     troubles = troubles_of(record)
     views = [view for view in record.of(View) if view.holds]
     if len(views) < 2:
@@ -84,15 +89,17 @@ def the_living_stay(record: Record) -> Iterator[Contradiction]:
             continue
         left = {e.node for e in record.of(Event) if e.id in LEFT and from_s <= e.at}
         for name in sorted({*before.members} - {*after.members} - left):
-            yield against(f"{name} ran, was reached, and was sent away", before, after)
+            yield against(
+                f"{name} was removed although it was running and reachable", before, after
+            )
 
 
 def queues_move(record: Record) -> Iterator[Contradiction]:
-    """L5: no migration waits for ever when none is under way and nothing is broken."""
+    """L5: a queued migration starts when no other is running and no fault is active."""
     troubles, end = troubles_of(record), record.lines[-1]
     waiting = {event.attempt: event for event in record.of(Event) if event.id == WAITS}
     if not waiting:
-        raise Unjudged("no migration had to wait")
+        raise Unjudged("no migration was queued")
     began = {event.attempt for event in record.of(Event) if event.id in TURNS}
     newest = {line.attempt: line for line in record.of(Attempt)}.values()
     busy_s = max((line.ended_s or end.at for line in newest), default=0.0)
@@ -100,21 +107,21 @@ def queues_move(record: Record) -> Iterator[Contradiction]:
         since_s = max(event.at, busy_s)
         is_due = end.at > since_s + ANEW_S + record.lab.late_s
         if attempt not in began and is_due and is_calm(troubles, since_s, end.at):
-            text = f"migration {attempt} of {event.vm} still waits, and none is under way"
+            text = f"migration {attempt} of {event.vm} is still queued although no other is running"
             yield against(text, event, end)
 
 
 def nothing_is_left_over(record: Record) -> Iterator[Contradiction]:
-    """L6: when nothing has been broken for long enough, a VM is on its owner's node or nowhere."""
+    """L6: after a long enough time without faults, a VM is on its owner's node or nowhere."""
     end = record.lines[-1]
     views = record.of(View)
     quiet_s = 2 * (_bound_s(record, views[-1]) if views else ANEW_S) + ANEW_S
     if record.lines[0].at > end.at - quiet_s or not is_calm(
         troubles_of(record), end.at - quiet_s, end.at
     ):
-        raise Unjudged(f"nothing may be broken in the last {quiet_s:.0f} s of a record for that")
+        raise Unjudged(f"the record does not end with {quiet_s:.0f} s without faults")
     if views and not views[-1].holds:
-        yield against(f"view {views[-1].view} does not hold in the end", views[-1])
+        yield against(f"view {views[-1].view} is not committed at the end", views[-1])
     owners = {line.name: line for line in record.of(Owner) if line.kind == "vm"}
     moving = {line.vm for line in record.of(Attempt) if (line.ended_s or end.at) > end.at - ANEW_S}
     for vm, copies in record.copies.items():
@@ -122,11 +129,14 @@ def nothing_is_left_over(record: Record) -> Iterator[Contradiction]:
         row = owners.get(vm)
         lost = [line for line in left if row is not None and line.node != row.node]
         if vm not in moving and row is not None and (lost or len(left) > 1):
-            yield against(f"{vm} is {row.node}'s, and something of it is elsewhere", row, *left)
+            yield against(f"{vm} is owned by {row.node} but has a stray copy", row, *left)
 
 
 def _losses(record: Record, start_s: float) -> list[Loss]:
-    """Of members whose votes the others could do without."""
+    """Return the deaths of members without which the others keep quorum.
+
+    `start_s` extends the deadline.
+    """
     troubles, found = troubles_of(record), []
     for trouble in troubles:
         view = record.view_at(trouble.line.at)
@@ -141,7 +151,7 @@ def _losses(record: Record, start_s: float) -> list[Loss]:
         if 2 * left > total and not is_over and is_calm(troubles, before_s, out_s, trouble.name):
             found.append(Loss(trouble, out_s))
     if not found:
-        raise Unjudged("no member was gone for long enough while all else was well")
+        raise Unjudged("no member was dead for long enough while no other fault was active")
     return found
 
 

@@ -1,4 +1,4 @@
-"""A judgement as people and scripts read it, with the lines of the record that it rests on."""
+"""The checker's result as text and as JSON data, with the record lines that show each violation."""
 
 from collections.abc import Iterator, Sequence
 from typing import Any
@@ -6,28 +6,35 @@ from typing import Any
 from lab.checker.finding import Contradiction, Verdict
 from lab.checker.judge import Finding, Judgement
 
+VERDICT_LABELS = {
+    Verdict.KEPT: "holds",
+    Verdict.BROKEN: "violated",
+    Verdict.NOT_JUDGED: "not checked",
+}
 PROOFS_SHOWN = 5
-"""Contradictions of one invariant that people see: the first says most."""
+"""The number of counterexamples printed per invariant. The first is usually the most useful."""
 
 
 def told(judgement: Judgement, text: Sequence[str]) -> Iterator[str]:
-    """A line for each invariant, then what contradicts itself, then the verdict. `text` is the
-    record, line by line.
+    """Yield the text report: a line per invariant, the counterexamples, then the verdict.
+
+    `text` holds the raw lines of the record.
     """
     for one in judgement.findings:
         why = f": {one.why}" if one.why else ""
-        yield f"{one.invariant.id:<4} {one.verdict.value:<11} {one.invariant.promise}{why}"
+        label = VERDICT_LABELS[one.verdict]
+        yield f"{one.invariant.id:<4} {label:<11} {one.invariant.promise}{why}"
     yield ""
     broken = [one for one in judgement.findings if one.verdict is Verdict.BROKEN]
     for one in broken:
         yield from _proofs(one, text)
     if broken:
-        yield f"Broken: {', '.join(one.invariant.id for one in broken)}."
+        yield f"Violated: {', '.join(one.invariant.id for one in broken)}."
     elif judgement.doubt:
         yield f"Inconclusive: {judgement.doubt}."
     else:
         kept = sum(one.verdict is Verdict.KEPT for one in judgement.findings)
-        yield f"Kept: {kept} promises were judged, and no line of the record contradicts them."
+        yield f"No violations. Invariants checked: {kept}."
 
 
 def _proofs(finding: Finding, text: Sequence[str]) -> Iterator[str]:
@@ -36,7 +43,9 @@ def _proofs(finding: Finding, text: Sequence[str]) -> Iterator[str]:
         yield from (f"  line {number}: {words}" for number, words in _lines(proof, text).items())
         yield ""
     if len(finding.contradictions) > PROOFS_SHOWN:
-        yield f"{finding.invariant.id}: {len(finding.contradictions)} in all, see --json"
+        yield (
+            f"{finding.invariant.id}: {len(finding.contradictions)} violations in total; see --json"
+        )
 
 
 def _lines(proof: Contradiction, text: Sequence[str]) -> dict[int, str]:
@@ -44,7 +53,7 @@ def _lines(proof: Contradiction, text: Sequence[str]) -> dict[int, str]:
 
 
 def as_data(judgement: Judgement, text: Sequence[str]) -> dict[str, Any]:
-    """For scripts: `verdict` is kept, broken or inconclusive."""
+    """Return the data for `--json`. `verdict` is kept, broken or inconclusive."""
     verdict = "inconclusive" if judgement.doubt else "kept"
     return {
         "verdict": "broken" if judgement.is_broken else verdict,

@@ -1,5 +1,6 @@
-"""What was broken when: programs that were gone or slept, wires that were hurt. What must happen in
-time must do so only while nothing else is broken.
+"""The periods in which a program was dead or paused or a link was faulty, and the failover bound.
+
+Liveness rules apply only outside these periods.
 """
 
 from dataclasses import dataclass
@@ -9,16 +10,18 @@ from lab.checker.record import Lab, Leader, Line, Program, Record, Wires
 
 WIRES = ""
 DRIFT = 0.01
-"""How much faster than another a clock may run."""
+"""The maximum drift of a clock."""
 
 START_S = 3.0
 ANEW_S = 10.0
-"""For agents to find a coordinator, and for one to find that it leads."""
+"""The time for agents to find a coordinator, and for a coordinator to become leader."""
 
 
 @dataclass(slots=True)
 class Trouble:
-    """From `line` on a program, or the wires (without a name), were not well."""
+    """A period, from `line` to `until_s`, in which a program or the links (empty name) had a
+    fault.
+    """
 
     name: str
     line: Line
@@ -26,11 +29,14 @@ class Trouble:
 
 
 def troubles_of(record: Record) -> list[Trouble]:
-    """By when they began; Unjudged if nobody looked at programs and wires. Who has just begun to
-    lead has yet to hear everybody.
+    """Return the outages in order of their start. Raises NotCheckable without program and link
+    lines.
+
+    The time after a leader change counts too, because the new leader has yet to hear from all
+    nodes.
     """
     if not record.of(Program) or not record.of(Wires):
-        raise Unjudged("it was not seen which programs ran and which wires were whole")
+        raise Unjudged("the record lacks the states of programs or links")
     found: list[Trouble] = []
     now: dict[str, Trouble] = {}
     for line in record.lines:
@@ -53,13 +59,15 @@ def troubles_of(record: Record) -> list[Trouble]:
 
 
 def is_calm(troubles: list[Trouble], from_s: float, to_s: float, but: str | None = None) -> bool:
-    """Whether nothing was broken at any moment between, or only the program `but`."""
+    """Return whether there was no outage in the interval, other than of the program `ignored`."""
     return all(one.name == but or one.until_s < from_s or one.line.at > to_s for one in troubles)
 
 
 def lost_within_s(lab: Lab, nodes: int, has_witness: bool) -> float:
-    """How long it may take until a view holds without a node that is silent: it is missed, promises
-    to it run out, the others regroup, and one of them takes the witness if it was that node's.
+    """Return the maximum time until a view without a silent node is committed.
+
+    It covers failure detection, the expiry of lease grants, the regroup and, if there is a witness,
+    taking it over from that node.
     """
     lease_s = lab.delay_s * lab.threshold
     drift = (1 + DRIFT) / (1 - DRIFT)

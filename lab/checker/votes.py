@@ -1,4 +1,4 @@
-"""Votes counted again, from what nodes and the witness have on their disks: I7, I18."""
+"""Rules that recount votes from the state stored by nodes and the witness: I7 and I18."""
 
 from collections.abc import Iterator
 
@@ -6,12 +6,12 @@ from lab.checker.finding import Contradiction, Unjudged, against
 from lab.checker.record import Line, Program, Record, View, Witness
 
 State = dict[str, Program | Witness]
-"""What was last seen on the disk of each node and witness."""
+"""The last observed stored state of each node and witness."""
 
 
 def views_have_quorum(record: Record) -> Iterator[Contradiction]:
-    """I7: a view holds, and all that is decided in it, only with more than half of the votes of its
-    own configuration and of the one that held before.
+    """I7: a view is committed only with a majority in its own vote configuration and in the
+    previous one.
     """
     before: View | None = None
     for view in _held(record):
@@ -19,14 +19,15 @@ def views_have_quorum(record: Record) -> Iterator[Contradiction]:
         for config in (view,) if before is None or before.votes == view.votes else (view, before):
             have, total = _votes(config, disks, view.view)
             if not config.forced and 2 * have <= total:
-                text = f"view {view.view} holds with {have} of {total} votes"
+                text = f"view {view.view} was committed with {have} of {total} votes"
                 yield against(text, view, *disks.values())
         before = view
 
 
 def nobody_forgets_a_view(record: Record) -> Iterator[Contradiction]:
-    """I18: no quorum lives by a view that is older than the newest one that held. A node that has
-    forgotten all does not count: it lives by none, and has to ask.
+    """I18: the nodes whose stored view is older than the newest committed one never form a quorum.
+
+    A node that has lost its state does not count: it has no view and must ask for one.
     """
     held = {view.number: view for view in _held(record)}
     disks: State = {}
@@ -43,25 +44,28 @@ def nobody_forgets_a_view(record: Record) -> Iterator[Contradiction]:
         if 2 * sum(newest.votes.get(name, 0) for name in behind) > total:
             told = newest.view
             names = ", ".join(sorted(behind))
-            text = f"{names} could decide together, by views older than {newest.view}"
+            text = f"{names} could form a quorum with views older than {newest.view}"
             yield against(text, newest, *behind.values())
 
 
 def _held(record: Record) -> list[View]:
-    """Each view once it held; Unjudged if that or the nodes' disks were not seen."""
+    """Return each view's first committed line.
+
+    Raises NotCheckable without views or stored node state.
+    """
     found: dict[int, View] = {}
     for view in record.of(View):
         if view.holds and view.votes:
             found.setdefault(view.view, view)
     if not found:
-        raise Unjudged("no view with its votes was seen to hold")
+        raise Unjudged("the record has no committed view with its votes")
     if all(program.view is None for program in record.of(Program)):
-        raise Unjudged("nobody looked at the disks of nodes")
+        raise Unjudged("the record lacks the stored state of nodes")
     return list(found.values())
 
 
 def _disks(record: Record, until_s: float) -> State:
-    """What was on them by then, each at its newest."""
+    """Return the newest stored state of each node and witness at that time."""
     found: State = {}
     seen: list[Line] = [*record.of(Program), *record.of(Witness)]
     for line in seen:
@@ -73,9 +77,9 @@ def _disks(record: Record, until_s: float) -> State:
 
 
 def _votes(config: View, disks: State, number: int) -> tuple[int, int]:
-    """Who knows of view `number`, and all there are."""
+    """Return the votes of those that have stored view `number` or a later one, and the total."""
     knows = {name for name, seen in disks.items() if (seen.view or 0) >= number}
     have = sum(votes for node, votes in config.votes.items() if node in knows)
-    # One that nobody could look at is believed to have said yes.
+    # A witness that could not be observed is assumed to have voted for the view.
     witness = 0 if config.witness in disks.keys() - knows else config.witness_votes
     return have + witness, sum(config.votes.values()) + config.witness_votes

@@ -1,5 +1,6 @@
-"""The judge while a record is still being written: whether two copies of a VM run at this moment
-(I1). All else is judged at the end, of the whole.
+"""An online check of I1, that no two copies of a VM run at once, while the record is being written.
+
+All other invariants are checked on the complete record.
 """
 
 from collections import defaultdict
@@ -9,17 +10,17 @@ from lab.checker.finding import Contradiction
 from lab.checker.record import Guest, Line
 
 FORGOTTEN_S = 60.0
-"""Whoever has not run for so long is known again by his next line, should he wake."""
+"""A run that ended this long ago is dropped. If its copy resumes, its next line adds it again."""
 
 
 class Watching:
-    """Is shown each line as it is written, and keeps the newest run of each copy for a while."""
+    """Processes lines as they are written and keeps the latest run of each recent copy."""
 
     def __init__(self) -> None:
         self._runs: defaultdict[str, dict[str, Run]] = defaultdict(dict)
 
     def see(self, line: Line) -> Contradiction | None:
-        """What the line proves, if it breaks the promise."""
+        """Process a line, and return a counterexample if it shows two copies running at once."""
         if not isinstance(line, Guest):
             return None
         runs = self._runs[line.vm]

@@ -1,4 +1,4 @@
-"""What clients of the API do when nobody expects it: no program is hurt, and yet much can fail."""
+"""Faults caused by misbehaving API clients. No process is touched."""
 
 import asyncio
 import contextlib
@@ -16,17 +16,19 @@ READERS = 20
 
 
 async def open_attempt(api: Client) -> dict[str, Any]:
-    """The newest migration that is not decided; LabError if there is none."""
+    """Return the newest migration that has no outcome yet. Raises LabError if there is none."""
     rows: list[dict[str, Any]] = await api.get("/attempts")
     found = next((row for row in rows if row["outcome"] is None), None)
     if found is None:
-        raise LabError("no migration is under way: begin one, such as hvlab migrate sql01")
+        raise LabError(
+            "no migration is in progress: start one first, for example with hvlab migrate sql01"
+        )
     return found
 
 
 @dataclass
 class CancelledTwice(Fault):
-    """Two people cancel the newest migration at once: it ends one way, and both are told so."""
+    """Cancel the newest migration from two clients at once."""
 
     attempt: int = 0
     answers: list[str] = field(default_factory=list)
@@ -46,19 +48,21 @@ class CancelledTwice(Fault):
 
     async def verify(self) -> str:
         if "accepted" not in self.answers:
-            raise Inconclusive(f"attempt {self.attempt} was decided before: {self.answers[0]}")
-        return f"attempt {self.attempt} was cancelled, and the answers were {self.answers}"
+            raise Inconclusive(
+                f"attempt {self.attempt} had already been decided: {self.answers[0]}"
+            )
+        return f"attempt {self.attempt} was cancelled; the responses were {self.answers}"
 
     async def heal(self) -> None:
-        """What is cancelled stays so."""
+        """Do nothing: a cancellation cannot be undone."""
 
     async def verify_healed(self) -> None:
-        """Nothing was broken."""
+        """Do nothing: there is nothing to heal."""
 
 
 @dataclass
 class DeafReaders(Fault):
-    """Twenty clients ask for the stream of events, and read none of it."""
+    """Open `READERS` event streams and read none of them."""
 
     open: list[asyncio.StreamWriter] = field(default_factory=list, repr=False)
 
@@ -66,19 +70,19 @@ class DeafReaders(Fault):
         url = urlsplit(await leading_api(self.lab))
         ask = f"GET {PREFIX}/events?after=0 HTTP/1.1\r\nHost: {url.netloc}\r\n\r\n".encode()
         for _ in range(READERS):
-            # With the least that a stream can hold, so that it is full soon.
+            # Use a tiny buffer, so that the stream backs up quickly.
             reader, writer = await asyncio.open_connection(url.hostname, url.port, limit=64)
             self.open.append(writer)
             writer.write(ask)
             if b" 200 " not in await reader.readline():
-                raise LabError("the coordinator has no room for so many readers")
+                raise LabError("the coordinator refused another event stream")
             writer.transport.pause_reading()  # type: ignore[attr-defined]
 
     async def verify(self) -> str:
         left = sum(not writer.is_closing() for writer in self.open)
         if left < READERS:
             raise Inconclusive(f"only {left} of {READERS} readers are still connected")
-        return f"{left} clients read nothing"
+        return f"{left} clients were connected without reading"
 
     async def heal(self) -> None:
         for writer in self.open:

@@ -1,5 +1,6 @@
-"""The clocks of a lab's nodes: where its topology gives them rates of their own, they run fast or
-slow, and can be turned while the lab runs.
+"""Control of node clocks.
+
+A node whose topology gives it a clock rate can have that rate changed while the lab runs.
 """
 
 from pathlib import Path
@@ -10,19 +11,19 @@ from lab.errors import LabError
 from lab.home import LabRecord
 
 CLOCK_RATES = (0.99, 1.01)
-"""How slow and how fast the clock of a node may run, beside the machine's own."""
+"""The lowest and highest rate of a node's clock, relative to the host's."""
 
 CLOCK_DRIFT = 0.01
-"""What leases of a lab with such clocks allow for."""
+"""The drift that leases allow for in a lab with such clocks."""
 
 
 def clock_path(folder: Path, node: str) -> Path:
-    """Where a lab in that folder keeps how the node's clock runs."""
+    """Return the path of the node's clock page in a lab folder."""
     return folder / "clocks" / node
 
 
 def make_clock(folder: Path, node: str, rate: float) -> Path:
-    """Before the node begins."""
+    """Create the node's clock page. Call this before the node starts."""
     path = clock_path(folder, node)
     path.parent.mkdir(mode=0o700, exist_ok=True)
     ClockPage.create(path, rate).close()
@@ -30,39 +31,39 @@ def make_clock(folder: Path, node: str, rate: float) -> Path:
 
 
 def clock_of(record: LabRecord, node: str) -> ClockPage | None:
-    """How the node's clock runs; None where it is this machine's own."""
+    """Open the node's clock page. Return None if the node uses the host's clock."""
     path = clock_path(record.state_dir, node)
     return ClockPage(path) if path.exists() else None
 
 
 def turn(record: LabRecord, node: str, rate: float) -> float:
-    """Let the clock of a node run at another rate from now on; the rate that it had."""
+    """Set the rate of a node's clock and return the previous rate."""
     least, most = CLOCK_RATES
     if not least <= rate <= most:
         raise LabError(
-            f"a clock at {rate:g} is further off than leases allow for: choose {least} to {most}"
+            f"clock rate {rate:g} exceeds the drift that leases allow for: choose {least} to {most}"
         )
     process, path = record.node(node).process, clock_path(record.state_dir, node)
     if not path.exists():
         raise LabError(
-            f"{node} goes by the clock of this machine: give it one of its own in the topology,"
-            f" nodes: {{{node}: {{clock: 1.0}}}}"
+            f"{node} uses the host's clock: give it an adjustable one in the topology with nodes: "
+            f"{{{node}: {{clock: 1.0}}}}"
         )
     if not _is_followed(path, process.pid):
-        raise Inconclusive(f"{node} does not run, or does not look at its clock: restart it first")
+        raise Inconclusive(f"{node} is not running or has not mapped its clock: restart it first")
     page = ClockPage(path, is_turned=True)
     before = page.rate
     try:
         page.turn(rate)
     except ValueError as exc:
-        raise LabError(f"{node} keeps its rate of {before:g}: {exc}") from exc
+        raise LabError(f"cannot change the clock rate of {node} from {before:g}: {exc}") from exc
     finally:
         page.close()
     return before
 
 
 def _is_followed(path: Path, pid: int) -> bool:
-    """Whether that process has the page in its memory: the proof that a turn takes effect."""
+    """Return whether the process has the clock page mapped, so that a new rate takes effect."""
     try:
         return str(path) in Path(f"/proc/{pid}/maps").read_text(encoding="utf-8")
     except OSError:

@@ -1,4 +1,4 @@
-"""Clocks of nodes that run as far off as leases allow for."""
+"""Clock faults: a node's clock drifts by the maximum that leases allow for."""
 
 import asyncio
 import contextlib
@@ -7,13 +7,14 @@ from dataclasses import dataclass, field
 from cli.errors import Inconclusive
 from lab.faults.clock_control import CLOCK_RATES, clock_of, turn
 from lab.faults.interface import Fault, seen
+from protocol.units import plural
 
 RESTLESS_S = 0.5
 
 
 @dataclass
 class Fast(Fault):
-    """A node's clock runs 1 % fast."""
+    """Run a node's clock 1 % fast."""
 
     before: float | None = None
 
@@ -28,7 +29,7 @@ class Fast(Fault):
         now = self._rate()
         if now != self.rate:
             raise Inconclusive(f"the clock of {self.victim} runs at {now}, not at {self.rate}")
-        return f"its clock runs at {now:g}"
+        return f"its clock rate was {now:g}"
 
     async def heal(self) -> None:
         if self.before is not None:
@@ -36,7 +37,7 @@ class Fast(Fault):
 
     async def verify_healed(self) -> None:
         if self.before is not None and self._rate() != self.before:
-            raise Inconclusive(f"the clock of {self.victim} does not run as it did before")
+            raise Inconclusive(f"the clock of {self.victim} did not return to its previous rate")
 
     def _rate(self) -> float | None:
         page = clock_of(self.lab, self.victim)
@@ -45,7 +46,7 @@ class Fast(Fault):
 
 @dataclass
 class Slow(Fast):
-    """A node's clock runs 1 % slow."""
+    """Run a node's clock 1 % slow."""
 
     @property
     def rate(self) -> float:
@@ -54,7 +55,7 @@ class Slow(Fast):
 
 @dataclass
 class Restless(Fast):
-    """A node's clock runs fast, then slow, then fast, twice a second."""
+    """Switch a node's clock between fast and slow twice a second."""
 
     turns: int = 0
     job: asyncio.Task[None] | None = field(default=None, repr=False)
@@ -71,9 +72,9 @@ class Restless(Fast):
 
     async def verify(self) -> str:
         if self.job is None or self.job.done():
-            raise Inconclusive(f"the clock of {self.victim} is not turned any more")
-        await seen(f"the clock of {self.victim} was not turned", lambda: self.turns > 0)
-        return f"its clock was turned {self.turns} times"
+            raise Inconclusive(f"the clock of {self.victim} stopped oscillating")
+        await seen(f"the clock rate of {self.victim} did not change", lambda: self.turns > 0)
+        return f"its clock rate changed {plural(self.turns, 'time')}"
 
     async def heal(self) -> None:
         if self.job is not None:

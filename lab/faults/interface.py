@@ -1,13 +1,13 @@
-"""What a fault of a running lab is: it strikes, proves that it did, heals, and proves that, too."""
+"""The interface of a live fault: apply it, verify its effect, heal it and verify the recovery."""
 
 import abc
-import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
 
 from cli.errors import Inconclusive
 from lab.home import LabRecord
+from lab.polling import Poll
 
 PROVED_WITHIN_S = 5.0
 LOOK_EVERY_S = 0.05
@@ -15,8 +15,10 @@ LOOK_EVERY_S = 0.05
 
 @dataclass
 class Fault(abc.ABC):
-    """One fault of one victim. `verify` and `verify_healed` raise Inconclusive: whoever cannot see
-    what it did has proved nothing by it.
+    """One fault on one target.
+
+    `verify` and `verify_healed` raise Inconclusive if they cannot observe the effect, because a
+    test with an unverified fault proves nothing.
     """
 
     lab: LabRecord
@@ -27,7 +29,7 @@ class Fault(abc.ABC):
 
     @abc.abstractmethod
     async def verify(self) -> str:
-        """What shows that it took effect, as a sentence. Called before it heals."""
+        """Return a description of the evidence that the fault took effect. Called before `heal`."""
 
     @abc.abstractmethod
     async def heal(self) -> None: ...
@@ -38,9 +40,9 @@ class Fault(abc.ABC):
 
 @contextlib.asynccontextmanager
 async def struck(fault: Fault) -> AsyncIterator[Fault]:
-    """Lasts as long as the block, however that ends."""
+    """Apply a fault for the duration of the block, and heal it however the block ends."""
     try:
-        await fault.apply()  # also what it did in part is undone
+        await fault.apply()  # inside the try, so that a partial fault is healed too
         yield fault
     finally:
         await fault.heal()
@@ -48,9 +50,8 @@ async def struck(fault: Fault) -> AsyncIterator[Fault]:
 
 
 async def seen(trouble: str, look: Callable[[], bool], within_s: float = PROVED_WITHIN_S) -> None:
-    """Look again and again until it is so; Inconclusive names the trouble."""
-    give_up_at = asyncio.get_running_loop().time() + within_s
-    while not look():
-        if asyncio.get_running_loop().time() >= give_up_at:
-            raise Inconclusive(f"{trouble} within {within_s:g} s")
-        await asyncio.sleep(LOOK_EVERY_S)
+    """Poll until `predicate` is true. Raises Inconclusive("`failure` within N s") on timeout."""
+    async for _ in Poll(within_s, LOOK_EVERY_S):
+        if look():
+            return
+    raise Inconclusive(f"{trouble} within {within_s:g} s")

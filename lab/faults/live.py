@@ -13,7 +13,7 @@ from lab.topology.san import SAN
 
 
 class Hits(enum.Enum):
-    """Who can be its victim."""
+    """The kind of target that a fault takes. The values appear in `hvlab fault --list --json`."""
 
     NODE = "a node"
     PROGRAM = "a node or coordinator"
@@ -61,8 +61,14 @@ LIVE_FAULTS: dict[str, LiveFault] = {
 
 
 def made(lab: LabRecord, name: str, victim: str) -> Fault:
-    """Create the fault with this standard name. Raises LabError if it cannot hit `victim`."""
+    """Create the fault with this standard name.
+
+    Raises LabError if it does not apply to `victim`.
+    """
     fault = LIVE_FAULTS[name]
     if fault.hits is Hits.NODE and victim not in [node.name for node in lab.nodes]:
-        raise LabError(f"{name} hits nodes, and {victim} is none: name a node or a role of one")
+        raise LabError(
+            f"{name} applies to nodes, and {victim} is not one: name a node, or a role that "
+            "selects one"
+        )
     return fault.make(lab, victim)

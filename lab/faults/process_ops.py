@@ -1,6 +1,5 @@
-"""What `hvlab fault` does to the programs of a lab, each seen to have taken effect."""
+"""The process operations of `hvlab fault`: kill, pause, unpause and restart, each verified."""
 
-import asyncio
 import signal
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 
@@ -20,18 +19,22 @@ from lab.deploy.supervisor import (
 )
 from lab.errors import LabError
 from lab.home import CoordinatorRecord, LabRecord, NodeRecord, SanRecord, StoreRecord
+from lab.polling import Poll
 from lab.process.procfs import Process, send, stat
 from lab.topology.san import SAN
 
 Deed = Callable[[LabRecord, str, bool], Awaitable[tuple[Process, ...]]]
-"""To the program of that name; if it is a node, and the last word is true, to its agent alone."""
+"""An operation on the named program. The flag limits it to the agent if the program is a node."""
 
 VERIFY_WITHIN_S = 2.0
 LOOK_EVERY_S = 0.01
 
 
 async def named(record: LabRecord, target: str) -> str:
-    """`coordinator` is the one that leads, where there are several."""
+    """Resolve `coordinator` to the leader's name if there are several.
+
+    Other names are unchanged.
+    """
     if target != COORDINATOR or len(record.coordinators) <= 1:
         return target
     return (await led_by(record)).name
@@ -40,7 +43,10 @@ async def named(record: LabRecord, target: str) -> str:
 def program(
     record: LabRecord, target: str
 ) -> NodeRecord | CoordinatorRecord | StoreRecord | SanRecord:
-    """The program of that name; a word that names none says which there are."""
+    """Return the record of the named program.
+
+    The error for an unknown name lists the valid ones.
+    """
     if target == SAN:
         return record.san
     if any(target == one.name for one in record.stores):
@@ -78,7 +84,7 @@ def signalled(
     if isinstance(hit, NodeRecord):
         return signal_node(record, target, sig, whole=whole)
     if not send(hit.process, sig):
-        raise LabError(f"{target} does not run: restart it first")
+        raise LabError(f"{target} is not running: restart it first")
     return (hit.process,)
 
 
@@ -101,9 +107,11 @@ async def restart(record: LabRecord, target: str, agent_only: bool) -> tuple[Pro
 
 
 async def until_states(processes: Sequence[Process], states: str) -> None:
-    """Wait until the kernel says that the fault has taken effect; else it is inconclusive."""
-    give_up_at = asyncio.get_running_loop().time() + VERIFY_WITHIN_S
-    while True:
+    """Wait until each process is gone or in one of these /proc states.
+
+    Raises Inconclusive on timeout.
+    """
+    async for _ in Poll(VERIFY_WITHIN_S, LOOK_EVERY_S):
         left = [
             process.pid
             for process in processes
@@ -113,12 +121,10 @@ async def until_states(processes: Sequence[Process], states: str) -> None:
         ]
         if not left:
             return
-        if asyncio.get_running_loop().time() >= give_up_at:
-            pids = ", ".join(map(str, left))
-            raise Inconclusive(
-                f"the fault was sent, but pid {pids} does not show it yet: look again"
-            )
-        await asyncio.sleep(LOOK_EVERY_S)
+    pids = ", ".join(map(str, left))
+    raise Inconclusive(
+        f"the signal was sent, but has not taken effect on pid {pids} yet: check again"
+    )
 
 
 DEEDS: Mapping[str, Deed] = {"kill": kill, "pause": freeze, "resume": thaw, "restart": restart}

@@ -1,4 +1,4 @@
-"""Programs that die, sleep, or get too little time."""
+"""Process faults: kill, pause and CPU starvation."""
 
 import asyncio
 import contextlib
@@ -9,14 +9,15 @@ from lab.faults import process_ops
 from lab.faults.interface import Fault
 from lab.home import read_record
 from lab.process.procfs import Process, runs
+from protocol.units import plural
 
 ASLEEP_S, AWAKE_S = 0.12, 0.03
-"""A starved process gets a fifth of its time, in pieces that are shorter than any lease."""
+"""A starved process runs a fifth of the time, with pauses shorter than any lease."""
 
 
 @dataclass
 class Killed(Fault):
-    """SIGKILL of a node with all that it runs, or of a coordinator; then it begins anew."""
+    """SIGKILL a node with its guests, a coordinator or the SAN. Healing restarts it."""
 
     killed: tuple[Process, ...] = ()
 
@@ -25,8 +26,8 @@ class Killed(Fault):
 
     async def verify(self) -> str:
         if any(map(runs, self.killed)):
-            raise Inconclusive(f"a process of {self.victim} outlived its SIGKILL")
-        return f"killed, with {len(self.killed)} of its processes in all"
+            raise Inconclusive(f"a process of {self.victim} survived SIGKILL")
+        return f"killed {plural(len(self.killed), 'process', 'processes')}"
 
     async def heal(self) -> None:
         if self.killed:
@@ -35,12 +36,12 @@ class Killed(Fault):
 
     async def verify_healed(self) -> None:
         if not runs(process_ops.program(self.lab, self.victim).process):
-            raise Inconclusive(f"{self.victim} was started again, and has ended")
+            raise Inconclusive(f"{self.victim} exited after it was restarted")
 
 
 @dataclass
 class Asleep(Fault):
-    """SIGSTOP of an agent, without its guests, or of a coordinator; then it goes on."""
+    """SIGSTOP an agent without its guests, or a coordinator. Healing sends SIGCONT."""
 
     agent_only: bool = True
     stopped: tuple[Process, ...] = ()
@@ -50,7 +51,7 @@ class Asleep(Fault):
 
     async def verify(self) -> str:
         await process_ops.until_states(self.stopped, "TtZX")
-        return "the kernel shows it stopped"
+        return "the kernel reported it as stopped"
 
     async def heal(self) -> None:
         if self.stopped:
@@ -62,20 +63,22 @@ class Asleep(Fault):
 
 @dataclass
 class MachineAsleep(Asleep):
-    """SIGSTOP of a node with its guests, as when a whole machine is suspended."""
+    """SIGSTOP a node with its guests, as when a whole machine is suspended."""
 
     agent_only: bool = False
 
 
 @dataclass
 class Starved(Fault):
-    """An agent gets a fifth of its time: its heartbeats and timers come late, none for long."""
+    """Let an agent run only a fifth of the time, so that its heartbeats and timers are slightly
+    late.
+    """
 
     naps: int = 0
     job: asyncio.Task[None] | None = field(default=None, repr=False)
 
     async def apply(self) -> None:
-        await self._nap()  # whoever does not run is found at once
+        await self._nap()  # fails at once if the agent is not running
         self.job = asyncio.create_task(self._starve())
 
     async def _starve(self) -> None:
@@ -93,8 +96,10 @@ class Starved(Fault):
 
     async def verify(self) -> str:
         if self.job is None or self.job.done():
-            raise Inconclusive(f"{self.victim} was left alone after {self.naps} naps")
-        return f"it was stopped {self.naps} times"
+            raise Inconclusive(
+                f"starving {self.victim} ended early, after {plural(self.naps, 'pause')}"
+            )
+        return f"it was paused {plural(self.naps, 'time')}"
 
     async def heal(self) -> None:
         if self.job is not None:

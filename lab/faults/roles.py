@@ -1,4 +1,4 @@
-"""Whom a fault hits: programs by their part in what happens, and not by name."""
+"""Selection of fault targets by role, such as the source of the current migration."""
 
 import random
 from collections import Counter
@@ -11,17 +11,20 @@ from lab.home import LabRecord
 from lab.topology.marked_yaml import did_you_mean
 
 ROLES = {
-    "source": "the node that the newest migration leaves",
-    "target": "the node that it goes to",
-    "owner": "the node that has most VMs",
-    "leader": "the coordinator that decides",
-    "minority": "nodes, as many as the others can do without",
-    "random": "any node",
+    "source": "the source node of the newest migration",
+    "target": "the target node of the newest migration",
+    "owner": "the node with the most VMs",
+    "leader": "the leading coordinator",
+    "minority": "the largest minority of the nodes, chosen at random",
+    "random": "a random node",
 }
 
 
 async def victims(lab: LabRecord, role: str, api: Client, draw: random.Random) -> tuple[str, ...]:
-    """The programs that play this role now; a name stands for itself. LabError if nobody does."""
+    """Return the programs that have this role now. A program's name selects that program.
+
+    Raises LabError if there is none.
+    """
     nodes = [node.name for node in lab.nodes]
     match role:
         case "source" | "target":
@@ -41,5 +44,7 @@ async def victims(lab: LabRecord, role: str, api: Client, draw: random.Random) -
             return (lab.san.name,)
     known = (*nodes, *(one.name for one in lab.coordinators))
     if role not in known:
-        raise LabError(f"there is no {role!r} to be hurt: {did_you_mean(role, (*ROLES, *known))}")
+        raise LabError(
+            f"unknown node, coordinator or role {role!r}: {did_you_mean(role, (*ROLES, *known))}"
+        )
     return (role,)

@@ -1,4 +1,4 @@
-"""What a running san is told on its admin socket: which paths are lost, how slow its disks are."""
+"""A client for the SAN's admin socket: cut and heal paths, and slow down the disks."""
 
 import asyncio
 import json
@@ -8,14 +8,19 @@ from typing import Any
 from cli.errors import Inconclusive
 from lab.errors import LabError
 from lab.home import LabRecord
+from lab.polling import Poll
 from protocol.io.unix_path import short_path
+from protocol.units import plural
 
 ANSWER_WITHIN_S = 5.0
 LOOK_EVERY_S = 0.02
 
 
 async def tell(record: LabRecord, **words: Any) -> dict[str, Any]:
-    """The san's answer; LabError if it refuses, or does not run."""
+    """Send a command and return the reply.
+
+    Raises LabError if the SAN refuses it or is not running, and Inconclusive on timeout.
+    """
     return await tell_at(record.san_dir / "admin.sock", **words)
 
 
@@ -30,34 +35,35 @@ async def tell_at(path: Path, **words: Any) -> dict[str, Any]:
             finally:
                 writer.close()
     except TimeoutError:
-        raise Inconclusive(f"the san did not answer within {ANSWER_WITHIN_S:g} s") from None
+        raise Inconclusive(f"the SAN did not reply within {ANSWER_WITHIN_S:g} s") from None
     except OSError as exc:
-        raise LabError(f"the san does not listen ({exc.strerror or exc}): restart it") from exc
+        raise LabError(f"cannot connect to the SAN ({exc.strerror or exc}): restart it") from exc
     if not line:
-        raise LabError("the san closed the connection without an answer: see its log")
+        raise LabError("the SAN closed the connection without a reply: see its log")
     answer: dict[str, Any] = json.loads(line)
     if "error" in answer:
-        raise LabError(f"the san refuses: {answer['error']}")
+        raise LabError(f"the SAN refused the command: {answer['error']}")
     return answer
 
 
 def sources(record: LabRecord, node: str | None, network: str | None) -> list[str]:
-    """The addresses from which `node`, or every node, reaches the san on `network`, or on all."""
+    """Return the addresses from which `node` reaches the SAN on `network`. None means all."""
     portals = record.san.addresses
     if network is not None and network not in portals:
         known = ", ".join(portals)
-        raise LabError(f"the san has no portal on {network!r}: it has one on {known}")
+        raise LabError(f"the SAN has no portal on {network!r}: its portals are on {known}")
     nodes = record.nodes if node is None else (record.node(node),)
     wanted = portals if network is None else (network,)
     found = [one.addresses[net] for one in nodes for net in wanted if net in one.addresses]
     if not found:
-        raise LabError(f"{node or 'no node'} has no path to the san there: nothing can be cut")
+        raise LabError(f"{node or 'the lab'} has no such path to the SAN: there is nothing to cut")
     return found
 
 
 async def cut(record: LabRecord, node: str | None = None, network: str | None = None) -> int:
-    """The san ends the connections of these paths with a reset and takes no new ones; how many
-    ended. Seen in the san's own list before this returns.
+    """Make the SAN reset the connections on these paths and refuse new ones.
+
+    Wait until the SAN no longer lists them, and return how many were reset.
     """
     addresses = sources(record, node, network)
     closed = 0
@@ -74,17 +80,16 @@ async def heal(record: LabRecord, node: str | None = None, network: str | None =
 
 
 async def slow(record: LabRecord, delay_s: float) -> None:
-    """Every piece of work of the san's disks takes so much longer; 0 ends that."""
+    """Add `delay_s` to every disk operation of the SAN. 0 removes the delay."""
     await tell(record, do="slow", delay_s=delay_s)
 
 
 async def _until_none_from(record: LabRecord, addresses: list[str]) -> None:
-    give_up_at = asyncio.get_running_loop().time() + ANSWER_WITHIN_S
-    while True:
+    async for _ in Poll(ANSWER_WITHIN_S, LOOK_EVERY_S):
         shown = await tell(record, do="show")
         left = [one for one in shown["connections"] if one["from"] in addresses]
         if not left:
             return
-        if asyncio.get_running_loop().time() >= give_up_at:
-            raise Inconclusive(f"the paths were cut, but {len(left)} connections remain")
-        await asyncio.sleep(LOOK_EVERY_S)
+    raise Inconclusive(
+        f"the paths were cut, but the SAN still lists {plural(len(left), 'connection')}"
+    )

@@ -1,4 +1,4 @@
-"""Disks that are lost, slow or silent, a witness that is away, a node that keeps no record."""
+"""Storage faults: lost SAN paths, a slow or paused SAN, a missing witness and a full disk."""
 
 from dataclasses import dataclass
 from pathlib import Path
@@ -10,13 +10,14 @@ from lab.faults.interface import Fault
 from lab.faults.programs import MachineAsleep
 from lab.process.procfs import runs
 from lab.topology.san import SAN
+from protocol.units import plural
 
 SLOW_S = 0.2
 
 
 @dataclass
 class PathsLost(Fault):
-    """A node's connections to the san are reset, and no new ones are taken."""
+    """Reset a node's connections to the SAN and refuse new ones."""
 
     closed: int = 0
 
@@ -25,36 +26,36 @@ class PathsLost(Fault):
 
     async def verify(self) -> str:
         if not self.closed:
-            raise Inconclusive(f"{self.victim} had no connection to the san that could be lost")
-        return f"{self.closed} connections were reset"
+            raise Inconclusive(f"{self.victim} had no connection to the SAN to cut")
+        return f"reset {plural(self.closed, 'connection')}"
 
     async def heal(self) -> None:
         await san_admin.heal(self.lab, self.victim)
 
     async def verify_healed(self) -> None:
-        """The san has answered that it takes them again."""
+        """Do nothing: the SAN's reply to `heal` is the confirmation."""
 
 
 @dataclass
 class SanSlow(Fault):
-    """Every command to the san takes a fifth of a second longer."""
+    """Delay every SAN command by `SLOW_SAN_DELAY_S`."""
 
     async def apply(self) -> None:
         await san_admin.slow(self.lab, SLOW_S)
 
     async def verify(self) -> str:
-        return f"the san has answered that each command takes {SLOW_S:g} s longer"
+        return f"the SAN confirmed a delay of {SLOW_S:g} s per command"
 
     async def heal(self) -> None:
         await san_admin.slow(self.lab, 0.0)
 
     async def verify_healed(self) -> None:
-        """The san has answered that it is as fast as before."""
+        """Do nothing: the SAN's reply to `heal` is the confirmation."""
 
 
 @dataclass
 class SanAsleep(MachineAsleep):
-    """SIGSTOP of the san: nothing is answered, and nothing is lost."""
+    """SIGSTOP the SAN. Commands stall, but none is lost."""
 
     def __post_init__(self) -> None:
         self.victim = SAN
@@ -62,14 +63,14 @@ class SanAsleep(MachineAsleep):
 
 @dataclass
 class WitnessAway(Fault):
-    """Nobody finds the witness, which is a folder of this machine."""
+    """Make a folder witness unreachable by renaming the folder."""
 
     away: Path | None = None
 
     async def apply(self) -> None:
         folders = sorted((self.lab.state_dir / "witness").glob("*"))
         if not folders:
-            raise LabError(f"lab {self.lab.name!r} has no witness in a folder: give it one")
+            raise LabError(f"lab {self.lab.name!r} has no folder witness: configure one first")
         self.away = folders[0].with_name(f".{folders[0].name} is away")
         folders[0].rename(self.away)
 
@@ -80,8 +81,8 @@ class WitnessAway(Fault):
 
     async def verify(self) -> str:
         if self._place.exists():
-            raise Inconclusive("somebody has made the witness's folder anew")
-        return "the witness's folder is not there"
+            raise Inconclusive("the witness folder was recreated during the fault")
+        return "the witness folder was missing"
 
     async def heal(self) -> None:
         if self.away is not None:
@@ -89,12 +90,12 @@ class WitnessAway(Fault):
 
     async def verify_healed(self) -> None:
         if self.away is not None and not self._place.is_dir():
-            raise Inconclusive("the witness's folder did not come back")
+            raise Inconclusive("the witness folder was not restored")
 
 
 @dataclass
 class Unwritable(Fault):
-    """A node cannot write down what it must not forget, as when its disk is full."""
+    """Make a node's writes to its state file fail, as on a full disk."""
 
     @property
     def _in_the_way(self) -> Path:
@@ -105,10 +106,10 @@ class Unwritable(Fault):
         self._in_the_way.mkdir(mode=0o700)
 
     async def verify(self) -> str:
-        """An agent that cannot keep a record ends rather than go on without."""
+        """Check that the agent has exited, as it must when it cannot persist its state."""
         if runs(self.lab.node(self.victim).process):
-            raise Inconclusive(f"{self.victim} had nothing to write down meanwhile")
-        return f"{self.victim} has ended, since it could write nothing down"
+            raise Inconclusive(f"{self.victim} did not write its state during the fault")
+        return f"{self.victim} exited because it could not write its state"
 
     async def heal(self) -> None:
         if self._in_the_way.is_dir():
@@ -118,4 +119,4 @@ class Unwritable(Fault):
 
     async def verify_healed(self) -> None:
         if self._in_the_way.is_dir():
-            raise Inconclusive(f"{self._in_the_way} is still in the way")
+            raise Inconclusive(f"{self._in_the_way} was not removed")

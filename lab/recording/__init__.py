@@ -1,1 +1,5 @@
-"""Writes what is seen of a lab, simulated or real, for the checker."""
+"""Recorders that write the run record of a lab for `lab.checker`.
+
+Start with `live.py` for real processes or `simulated.py` for the simulation. `worker_probe.py`
+reads a worker's shared memory.
+"""

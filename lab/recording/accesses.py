@@ -1,4 +1,4 @@
-"""What the guest of one worker reads and writes on its disk, read from the memory of its ring."""
+"""Recording of a guest's disk reads and writes, from the log in its shared-memory ring."""
 
 import contextlib
 import os
@@ -15,7 +15,11 @@ RING = "/memfd:ring-"
 
 
 class Accesses:
-    """`look` often enough, and `end` with the worker or the record; `wall_s` as in `Workers`."""
+    """Records the accesses of one worker.
+
+    Call `sample` before the log wraps, and `end` when the worker or the recording ends. `wall_s` is
+    as in `WorkerRecorder`.
+    """
 
     def __init__(self, worker: WorkerProbe, write: Callable[[Line], None], wall_s: float) -> None:
         self._worker, self._write, self._wall_s = worker, write, wall_s
@@ -30,7 +34,9 @@ class Accesses:
         self._tell(found, now_s, missed)
 
     def end(self, now_s: float) -> None:
-        """Of what it asked for last nobody knows whether it was done."""
+        """Record the remaining accesses, including those whose outcome is unknown, and close the
+        ring.
+        """
         if self._ring is not None:
             self.look(now_s)
             self._tell(self._ring.left(), now_s)
@@ -57,7 +63,7 @@ class Accesses:
 
 
 def _ring_of(pid: int) -> Ring | None:
-    """None if its guest has no disk, or it is gone."""
+    """Open a worker's ring. Return None if its guest has no disk or the worker has exited."""
     with contextlib.suppress(OSError):
         for entry in Path(f"/proc/{pid}/fd").iterdir():
             if str(entry.readlink()).startswith(RING):

@@ -1,6 +1,4 @@
-"""What the coordinator of a running lab says, line by line: its event log, whose everything is, and
-how migrations went.
-"""
+"""Recording of what a live lab's API reports: events, leader, views, owners and migrations."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
@@ -12,18 +10,18 @@ from lab.recording.file import Changes
 from protocol.names import VoteConfig
 
 LATE_S = 1.0
-"""What is asked for may be so old when it is written, on a busy machine."""
+"""The maximum age of a polled value when it is written, on a busy host."""
 
 PAGE = 500
 NEWEST = 50
-"""So many migrations cannot begin between two questions."""
+"""More migrations than can start between two polls."""
 
 EVENT = ("at", "id", "term", "node", "vm", "epoch", "attempt")
 Data = Mapping[str, Any]
 
 
 async def lab_line(api: Client, name: str, at: float) -> Lab:
-    """The first line of a record."""
+    """Return the first line of a record, built from the cluster's properties."""
     rows = await api.get("/cluster/properties")
     values = {row["name"]: row["value"] for row in rows}
     return Lab(
@@ -37,8 +35,10 @@ async def lab_line(api: Client, name: str, at: float) -> Lab:
 
 
 class Answers:
-    """`ask` again and again; what has not changed is not written again. What is said was so when
-    the answer came: who asks a coordinator that is dead may wait for the next one.
+    """Polls the API and writes what has changed.
+
+    Lines are stamped when the response arrives, because a request to a dead coordinator may wait
+    for its successor.
     """
 
     def __init__(
@@ -52,13 +52,13 @@ class Answers:
         self._last, self._began_at = 0, 0.0
 
     async def begin(self) -> None:
-        """What was over before is not of this record."""
+        """Mark the start of the record. Earlier events and finished migrations are left out."""
         self._began_at = self._now()
         newest = await self._api.get("/log", limit=1)
         self._last = newest[-1]["index"] if newest else 0
 
     async def ask(self) -> set[str]:
-        """The names of the VMs that keep ledgers."""
+        """Poll once, and return the names of the VMs with a ledger workload."""
         self._status(await self._api.get("/status"))
         for row in await self._api.get("/volumes"):
             if row["owner"] is not None:
@@ -76,7 +76,7 @@ class Answers:
 
     def _status(self, status: Data) -> None:
         if status["leader"] is None:
-            return  # it decides nothing, and may know little
+            return  # not the leader, so its state may be stale
         at = self._now()
         self._changes.tell("", Leader(at=at, name=status["leader"], term=status["term"]))
         for row in status["groups"]:

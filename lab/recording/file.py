@@ -1,4 +1,4 @@
-"""The file that a record becomes, and what is worth a line in it."""
+"""Writing of record files, and suppression of unchanged lines."""
 
 import contextlib
 from collections.abc import Callable, Iterator
@@ -11,13 +11,14 @@ from lab.checker.record import Line, as_text
 
 @contextlib.contextmanager
 def new_record(path: Path) -> Iterator[Callable[[Line], None]]:
-    """Writes lines to a file that must not be there yet: nobody's evidence is overwritten. If
-    nothing was written, the name stays free.
+    """Create a record file and yield a function that appends a line.
+
+    An existing file is never overwritten. The file is removed if nothing was written.
     """
     try:
-        file = path.open("x", buffering=1, encoding="utf-8")  # a killed recorder loses no line
+        file = path.open("x", buffering=1, encoding="utf-8")  # line-buffered, to survive a kill
     except FileExistsError as exc:
-        raise BadWords(f"{path} is there already: name a new file") from exc
+        raise BadWords(f"{path} already exists: choose a new file name") from exc
     except OSError as exc:
         raise BadWords(f"cannot write {path}: {exc.strerror}") from exc
 
@@ -33,7 +34,9 @@ def new_record(path: Path) -> Iterator[Callable[[Line], None]]:
 
 
 class Changes:
-    """Writes a line only if it says something new of its subject."""
+    """Writes a line only if it differs, apart from its time, from the last one on the same
+    subject.
+    """
 
     def __init__(self, write: Callable[[Line], None]) -> None:
         self.write = write

@@ -1,4 +1,4 @@
-"""Records a lab of real processes until it ends, or until nobody wants to know more."""
+"""The recorder for a lab of real processes."""
 
 import asyncio
 import contextlib
@@ -18,17 +18,17 @@ from protocol.io.clock import boottime
 from san.io.evidence import KeysSeen, read_evidence
 
 LOOK_EVERY_S = 0.01
-"""A guest that runs says so at least that often."""
+"""A running guest updates its heartbeat at least this often."""
 
 FIND_EVERY_S = 0.2
 ASK_EVERY_S = 0.5
 
 SETTLES_S = 0.5
-"""So long after its fork a process may look like its parent."""
+"""For this long after a fork, a process may still look like its parent."""
 
 
 class Recorder:
-    """Writes what it sees of `lab` until `stop` is set, or until the lab has ended."""
+    """Records `lab` until `stop` is set or the lab ends."""
 
     def __init__(self, lab: LabRecord, api: Client, write: Callable[[Line], None]) -> None:
         self.lab, self._api, self._write = lab, api, write
@@ -42,14 +42,17 @@ class Recorder:
         self._newest_pid, self._search_until_s = 0, 0.0
 
     async def record(self) -> None:
-        """ShellError if nobody answers at the start; later the lab may do what it likes."""
+        """Record until stopped.
+
+        An API error is raised only at the start; later ones are ignored.
+        """
         self._write(await lab_line(self._api, self.lab.name, self._now()))
         await self._answers.begin()
         try:
             async with asyncio.TaskGroup() as group:
                 group.create_task(self._again(self._look, LOOK_EVERY_S))
                 group.create_task(self._again(self._find, FIND_EVERY_S))
-                for look in (self._wires, self._ask):  # these may have to wait for an answer
+                for look in (self._wires, self._ask):  # these may block on a reply
                     group.create_task(self._again(look, ASK_EVERY_S))
         finally:
             self._workers.close()
@@ -69,7 +72,10 @@ class Recorder:
         self._workers.look(boottime())
 
     async def _find(self) -> None:
-        """Programs that were restarted are in the lab's newest record."""
+        """Look for new workers and sample the programs.
+
+        The lab record is reread to see restarts.
+        """
         self.lab = read_record(self.lab.state_dir) or self.lab
         if not self.lab.is_running():
             self.stop.set()
@@ -77,7 +83,7 @@ class Recorder:
         now_s, newest = boottime(), newest_pid()
         if newest != self._newest_pid:
             self._newest_pid, self._search_until_s = newest, now_s + SETTLES_S
-        if now_s < self._search_until_s:  # to look at every process takes 10 ms
+        if now_s < self._search_until_s:  # scanning all processes takes 10 ms
             self._workers.find(self.lab, now_s)
         self._programs.look(self.lab, self._now())
 
@@ -85,19 +91,23 @@ class Recorder:
         await self._programs.look_at_wires(self.lab, self._now)
 
     async def _ask(self) -> None:
-        with contextlib.suppress(ShellError):  # nobody leads: that is told by who is gone
+        with contextlib.suppress(ShellError):  # no leader; the program lines show why
             self._workers.ledgers = await self._answers.ask()
 
 
 def disks_of(lab: LabRecord, began_s: float, wall_s: float) -> Iterator[Keys | Write]:
-    """What the san has logged since then, in its own order; nothing if the lab's folder is gone."""
+    """Yield from the SAN's log all registrations, and the writes since `began_s`, in the SAN's
+    order.
+
+    Yields nothing if the lab's folder is gone.
+    """
     if not lab.sans:
         return
     names = list(lab.san.ready["luns"])
     for seen in read_evidence(lab.san_dir / "evidence"):
         at_s, disk = seen.at_ns / 1e9, names[seen.lun]
         if isinstance(seen, KeysSeen):
-            # Whoever wrote in time may have been registered long ago.
+            # Keep older registrations, since a recorded write may depend on one.
             keys = tuple(f"{writer} {key:016x}" for writer, key in seen.keys)
             yield Keys(at=at_s + wall_s, disk=disk, keys=keys)
         elif at_s >= began_s:

@@ -1,4 +1,4 @@
-"""What the programs of a running lab are, and what they have on their disks: nobody is asked."""
+"""Recording of a live lab's processes, stored node state and link faults, without using the API."""
 
 import contextlib
 from collections.abc import Callable, Iterator
@@ -19,7 +19,10 @@ from protocol.names import VoteConfig
 
 
 class Programs:
-    """`votes` are all vote configurations that were found on disks, by their index."""
+    """Samples a lab's programs.
+
+    `votes` collects the vote configurations found on disk, by index.
+    """
 
     def __init__(self, changes: Changes) -> None:
         self._changes = changes
@@ -32,7 +35,7 @@ class Programs:
     def _seen(self, lab: LabRecord, at: float) -> Iterator[Program | Witness]:
         for node in lab.nodes:
             does = _does(node.process)
-            # Half of a file is never seen: it is replaced as a whole.
+            # The file is replaced atomically, so a partial write is never read.
             kept = kept_in(lab.state_dir / "nodes" / node.name)
             if kept.votes is not None:
                 self.votes[kept.votes.index] = kept.votes
@@ -42,7 +45,7 @@ class Programs:
             yield Program(at=at, name=program.name, does=_does(program.process))
         for path in {votes.witness.path for votes in self.votes.values() if votes.witness}:
             folder = WitnessFolder(lab.state_dir.joinpath(path))
-            with contextlib.suppress(ClusterError):  # it lies on a disk of the SAN, or is cut off
+            with contextlib.suppress(ClusterError):  # it is on a SAN disk, or unreachable
                 _, record = folder.read()
                 if record is not None:
                     yield Witness(at=at, name=path, view=record.view)
@@ -50,7 +53,7 @@ class Programs:
     async def look_at_wires(self, lab: LabRecord, now: Callable[[], float]) -> None:
         hurt = len(records.cuts(lab.state_dir))
         if lab.sans:
-            with contextlib.suppress(LabError, ShellError):  # that it is gone is told elsewhere
+            with contextlib.suppress(LabError, ShellError):  # a dead SAN has a program line
                 hurt += len((await tell(lab, do="show"))["cut"])
         self._changes.tell("", Wires(at=now(), hurt=hurt))
 

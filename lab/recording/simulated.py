@@ -1,7 +1,7 @@
-"""Records a simulated cluster: what its store, disks, processes and guests are, not what they say.
+"""The recorder for a simulated cluster. It reads the true state of the store, disks, processes and
+guests.
 
-It looks after every event and changes nothing, so a recorded seed tells the story that it always
-tells.
+It samples after every event and changes nothing, so recording a seed does not alter its run.
 """
 
 import contextlib
@@ -38,7 +38,9 @@ PEACE_S = 120.0
 
 @contextlib.contextmanager
 def recorded(file: Path | None) -> Iterator[Watched]:
-    """What it yields is given a new cluster, whose life is written to that new file, if any."""
+    """Yield a callback that starts recording a new cluster to `file`, or does nothing if that is
+    None.
+    """
     if file is None:
         yield unwatched
         return
@@ -52,13 +54,13 @@ def recorded(file: Path | None) -> Iterator[Watched]:
 
 
 class SimRecorder:
-    """Begins with the cluster; `end` writes the last line."""
+    """Records a cluster from its creation. `end` writes the last line."""
 
     def __init__(self, cluster: SimCluster, write: Callable[[Line], None]) -> None:
         self._cluster, self._world, self._write = cluster, cluster.world, write
         self._guests = SimGuests(cluster, write)
         self._told: dict[str, dict[str, Any]] = {}
-        """By program and witness, what was written of it last."""
+        """The fields last written for each program and witness."""
 
         self._hurt = -1
         self._began: dict[int, float] = {}
@@ -82,14 +84,16 @@ class SimRecorder:
         self._world.after_event = self._look
 
     def end(self, peace_s: float = PEACE_S) -> None:
-        """Let it live on in peace for a while: how all is then says whether all has healed."""
-        with contextlib.suppress(Violation):  # which has ended the story already
+        """Run `settle_s` longer without faults, so that the record shows the recovery, then finish
+        it.
+        """
+        with contextlib.suppress(Violation):  # it has already ended the run
             self._cluster.run(peace_s)
         for access in self._cluster.disk_history.lines():
             self._write(access)
         self._write(End(at=self._world.now))
 
-    # ---- rows
+    # ---- store rows
 
     def _term(self, row: Row) -> None:
         assert row.value is not None
@@ -131,7 +135,7 @@ class SimRecorder:
         if value is None or value["target"] is None:
             return
         now, number = self._world.now, value["id"]
-        # Rows have the times of coordinators, whose clocks run as they like.
+        # Use simulation time: rows carry the times of coordinators, whose clocks may be wrong.
         began_s = self._began.setdefault(number, now)
         if value["ended_at"] is not None:
             self._ended.setdefault(number, now)
@@ -156,7 +160,7 @@ class SimRecorder:
             }
             self._write(Event(at=self._world.now, **known))
 
-    # ---- the disks of the SAN
+    # ---- SAN writes
 
     def _took(self, seen: Accepted) -> None:
         self._took_before(seen)
@@ -170,7 +174,7 @@ class SimRecorder:
         words: dict[str, Any] = {"kind": kind, "name": str(name), "epoch": epoch, "life": str(life)}
         self._write(Write(at=self._world.now, disk=seen.disk, key=f"{seen.key:016x}", **words))
 
-    # ---- what programs are
+    # ---- program states
 
     def _look(self) -> None:
         self._checked()
@@ -181,7 +185,7 @@ class SimRecorder:
             does, disk = _does([machine.agent]), machine.disk
             self._tell(Program, node, does=does, term=disk.highest_term, view=disk.view)
         places = cluster.coordinators.values()
-        # One is enough: the other place is for whoever takes over.
+        # One running coordinator is enough: the other is a standby.
         self._tell(Program, "coordinator", does=_does([place.process for place in places]))
         hurt += sum(place.store.is_out for place in places)
         for path, witness in cluster.witnesses.items():
@@ -193,7 +197,7 @@ class SimRecorder:
             self._write(Wires(at=self._world.now, hurt=hurt))
 
     def _tell(self, kind: type[Program] | type[Witness], name: str, **now: Any) -> None:
-        """A line, if anything has changed: this is asked after every event."""
+        """Write a line if its fields have changed. This is called after every event."""
         if self._told.get(name) != now:
             self._told[name] = now
             self._write(kind(at=self._world.now, name=name, **now))
@@ -202,7 +206,7 @@ class SimRecorder:
 def _does(
     processes: Sequence[SimAgent | CoordinatorProcess | None],
 ) -> Literal["runs", "frozen", "gone"]:
-    """The best that can be said of any of them."""
+    """Return the state of the healthiest of these processes."""
     alive = [process for process in processes if process is not None]
     if not alive:
         return "gone"

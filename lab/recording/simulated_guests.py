@@ -1,4 +1,4 @@
-"""What simulated workers do, as their shared memory would show it."""
+"""Recording of simulated workers, with the same lines as their shared memory would yield."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -14,7 +14,7 @@ Does = Literal["runs", "stands", "gone"]
 
 @dataclass(slots=True)
 class Copy:
-    """One worker, and what was last written of it."""
+    """One worker, and the state last written for it."""
 
     name: str
     node: str
@@ -25,8 +25,9 @@ class Copy:
 
 
 class SimGuests:
-    """Looks at all of them after every event: nothing can change in between but that a lease ends,
-    and when that is, is known.
+    """Samples all workers after every event.
+
+    Between events, only a lease can expire, and the time of that is known.
     """
 
     def __init__(self, cluster: SimCluster, write: Callable[[Line], None]) -> None:
@@ -53,7 +54,7 @@ class SimGuests:
         runs = worker.running and worker.alive
         if runs and not worker.frozen:
             runs = worker.may_run()
-            # If it has stopped by itself since the last look, then at the end of its lease.
+            # If it has paused itself since the last sample, it did so when its lease expired.
             ran_s = now if runs else min(now, until_s)
             copy.ran_s = max(copy.ran_s or copy.since_s, ran_s)
         does: Does = "runs" if runs else "stands" if worker.alive else "gone"

@@ -1,8 +1,8 @@
-"""What VM workers show of themselves, read from their shared memory: no agent needs to be asked.
+"""Inspection of VM workers through their shared memory, without asking an agent.
 
-A worker's memory and control block are memfds, which whoever may look finds under /proc/PID/fd. An
-opened one stays readable when its worker is dead, so a witness of a killed guest tells how it
-ended.
+A worker's memory and control block are memfds, which can be opened through /proc/PID/fd. An open
+memfd stays readable after the worker has died, so a probe also shows the final state of a killed
+guest.
 """
 
 import contextlib
@@ -24,14 +24,14 @@ _MEMORY, _DELETED = "/memfd:vm-", " (deleted)"
 
 @dataclass
 class WorkerProbe:
-    """One worker of one VM, whatever happens to it; `close` it."""
+    """A handle on one worker that stays valid after the worker exits. The caller must close it."""
 
     node: str
     vm: str
     process: Process
     control: ControlBlock
     clock: ClockPage | None = None
-    """By which its times are, if its node has one of its own."""
+    """The clock of the worker's timestamps, if its node does not use the host's."""
 
     def __enter__(self) -> Self:
         return self
@@ -46,7 +46,7 @@ class WorkerProbe:
 
     @property
     def copy(self) -> str:
-        """A name that no other copy of a VM ever has."""
+        """An identifier that is unique to this copy of the VM."""
         return f"{self.process.pid}.{self.process.start_time}"
 
     @property
@@ -55,12 +55,12 @@ class WorkerProbe:
 
     @property
     def began_s(self) -> float:
-        """When the worker was forked, on CLOCK_BOOTTIME; the kernel's ticks are of 10 ms."""
+        """When the worker was forked, on CLOCK_BOOTTIME, with a resolution of 10 ms."""
         return self.process.start_time / _TICKS_PER_S
 
     @property
     def changed_s(self) -> float:
-        """When its guest last paused or ran on, on CLOCK_BOOTTIME."""
+        """When its guest last paused or resumed, on CLOCK_BOOTTIME."""
         return self.true_s(self.control.changed_ns / 1e9)
 
     @property
@@ -69,7 +69,7 @@ class WorkerProbe:
         return self.true_s(self.control.beat_ns / 1e9)
 
     def true_s(self, shown_s: float) -> float:
-        """CLOCK_BOOTTIME when its node's clock showed that; 0 stays 0: it was never."""
+        """Convert a time on the node's clock to CLOCK_BOOTTIME. 0 means never and stays 0."""
         return self.clock.true_s(shown_s) if self.clock is not None and shown_s else shown_s
 
     @property
@@ -78,12 +78,12 @@ class WorkerProbe:
 
 
 def workers(lab: LabRecord, vm: str) -> list[WorkerProbe]:
-    """Every process of the lab that is a worker of this VM, on whatever node."""
+    """Return a probe for each worker of this VM, on any node."""
     return list(_found(lab, vm))
 
 
 def all_workers(lab: LabRecord) -> dict[str, list[WorkerProbe]]:
-    """The workers of every VM, found in one look at the machine."""
+    """Return the probes of all workers by VM, from a single scan of the host's processes."""
     found: dict[str, list[WorkerProbe]] = {}
     for witness in _found(lab):
         found.setdefault(witness.vm, []).append(witness)
@@ -91,7 +91,7 @@ def all_workers(lab: LabRecord) -> dict[str, list[WorkerProbe]]:
 
 
 def running_on(lab: LabRecord, vm: str) -> list[str]:
-    """The nodes on which a guest of this VM runs right now."""
+    """Return the nodes on which a guest of this VM is running."""
     nodes = []
     for witness in workers(lab, vm):
         with witness:
@@ -101,14 +101,14 @@ def running_on(lab: LabRecord, vm: str) -> list[str]:
 
 
 def pss_bytes(process: Process) -> int:
-    """The memory of a process, with its share of what it shares."""
+    """Return the proportional set size of a process."""
     text = Path(f"/proc/{process.pid}/smaps_rollup").read_text(encoding="ascii")
     line = next(line for line in text.splitlines() if line.startswith("Pss:"))
     return int(line.split()[1]) * 1024
 
 
 def cpu_s(process: Process) -> float:
-    """What a process has used of any core so far, in itself and the kernel; 0 when it is gone."""
+    """Return the user and system CPU time of a process, or 0 if it has exited."""
     with contextlib.suppress(OSError):
         text = Path(f"/proc/{process.pid}/stat").read_text(encoding="utf-8", errors="replace")
         fields = text.rpartition(")")[2].split()
@@ -125,23 +125,26 @@ def _found(lab: LabRecord, vm: str | None = None) -> Iterator[WorkerProbe]:
     parents = {entry.process: entry.parent for entry in machine}
     for node in lab.nodes:
         for process in family(node.process, among=machine):
-            # An agent forks no worker itself. Whom it forks has all its files open until the new
-            # program begins, and so looks like a second copy of some VM.
+            # Workers are never direct children of an agent. Such a child holds the agent's
+            # descriptors until it calls exec, and would look like a second copy of a VM.
             if parents[process] == node.pid:
                 continue
-            with contextlib.suppress(OSError):  # it ended while it was looked at
+            with contextlib.suppress(OSError):  # it exited during the scan
                 if witness := _witness(node.name, process, vm):
                     witness.clock = clock_of(lab, node.name)
                     yield witness
 
 
 def _witness(node: str, process: Process, wanted: str | None) -> WorkerProbe | None:
-    """None if it is no worker, or not of that VM. The warm parent has no memory open."""
+    """Open a probe, or return None if the process is not a worker of the wanted VM.
+
+    The fork server is excluded because it has no VM memory open.
+    """
     control, vm = None, None
     for entry in Path(f"/proc/{process.pid}/fd").iterdir():
         try:
             target = str(entry.readlink())
-        except FileNotFoundError:  # it has closed that one since, and is a worker all the same
+        except FileNotFoundError:  # that descriptor was just closed; check the others
             continue
         if target.startswith(_MEMORY) and target.endswith(_DELETED):
             vm = target[len(_MEMORY) : -len(_DELETED)]

@@ -1,5 +1,5 @@
-"""Samples the workers of a running lab: their shared memory says what each guest does, whoever is
-dead or frozen.
+"""Recording of a live lab's guests from their workers' shared memory, which works even while agents
+are dead or paused.
 """
 
 import contextlib
@@ -18,14 +18,14 @@ from lab.recording.worker_probe import WorkerProbe, all_workers
 from protocol.names import Hold
 
 TELL_EVERY_S = 0.25
-"""A guest that goes on as before is written so often, for its steps and its lease."""
+"""The interval at which an unchanged guest is written again, to update its steps and lease."""
 
 LEASE = "/memfd:lease (deleted)"
 
 
 @dataclass(slots=True)
 class Copy:
-    """One worker, and what was seen of it last; times are CLOCK_BOOTTIME."""
+    """One worker and its last sample. Times are on CLOCK_BOOTTIME."""
 
     worker: WorkerProbe
     accesses: Accesses
@@ -38,10 +38,11 @@ class Copy:
 
 
 class Workers:
-    """`find` those that are new now and then, and `look` at the known ones as often as can be.
+    """Records the guests of one lab. Call `discover` periodically and `sample` as often as
+    possible.
 
-    `wall_s` is what makes wall-clock time of CLOCK_BOOTTIME; `ledgers` names the VMs whose steps
-    are entries on a disk.
+    `wall_s` is the offset from CLOCK_BOOTTIME to wall-clock time. `ledgers` names the VMs whose
+    steps are ledger entries on a disk.
     """
 
     def __init__(self, write: Callable[[Line], None], wall_s: float) -> None:
@@ -87,15 +88,16 @@ class Workers:
         control = copy.worker.control
         reply, changed_ns, beat_s = control.reply, control.changed_ns, copy.worker.beat_s
         if control.reply != reply or control.changed_ns != changed_ns:
-            return  # it changes at this moment: the next look is whole
+            return  # torn read; the next sample will be consistent
         answered_s = copy.worker.true_s(changed_ns / 1e9)
-        changed_s = answered_s or copy.worker.began_s  # it has not answered yet
+        changed_s = answered_s or copy.worker.began_s  # 0 until its first reply
         is_running = reply.state is WorkerState.RUNNING
         if changed_s != copy.changed_s:
             copy.changed_s, copy.beat_s = changed_s, beat_s
             copy.ran_s = changed_s if is_running else copy.ran_s
         elif is_running and beat_s > copy.beat_s:
-            # The newest beat may be that of the boundary at which it stops: the one before is not.
+            # The newest heartbeat may be from the step boundary at which it pauses, so only the
+            # previous one proves that it ran.
             copy.ran_s, copy.beat_s = max(copy.beat_s, changed_s), beat_s
         self._tell(copy, "runs" if is_running else "stands", changed_s, now_s)
 
@@ -119,7 +121,7 @@ class Workers:
             since_s=since_s + self._wall_s,
             ran_s=None if copy.ran_s is None else copy.ran_s + self._wall_s,
             until_s=0.0 if lease is None else worker.true_s(lease.end_s) + self._wall_s,
-            # A guest that has just begun to run counts its steps at its first boundary.
+            # A guest that has just started publishes its step count at its first step boundary.
             steps=control.steps if control.beat_ns >= control.changed_ns else None,
             entries=control.steps if worker.vm in self.ledgers else None,
             held=held,
@@ -129,7 +131,7 @@ class Workers:
 
 
 def _lease_of(agent: Process) -> LeasePage | None:
-    """Where an agent keeps the end of its lease; None if it has none yet, or is gone."""
+    """Open an agent's lease page. Return None if it has none yet or has exited."""
     with contextlib.suppress(OSError):
         for entry in Path(f"/proc/{agent.pid}/fd").iterdir():
             if str(entry.readlink()) == LEASE:

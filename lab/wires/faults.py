@@ -1,5 +1,6 @@
-"""What `hvlab fault cut`, `lose`, `slow` and `heal` do to a lab's wires: in the kernel's rules on
-the fabric netns, in the relay on loopback.
+"""Link faults for `hvlab fault cut`, `packet-loss`, `slow` and `heal`.
+
+They are applied as kernel rules on the netns and container fabrics, and in the relay on loopback.
 """
 
 import json
@@ -37,35 +38,36 @@ def wanted(
     port: int | None = None,
     share: float = 1.0,
 ) -> tuple[Cut, ...]:
-    """The cuts that are meant, one for each network; LabError says what is off."""
+    """Validate the arguments and return one cut for each matching network.
+
+    Raises LabError if invalid.
+    """
     if not _has_rules(record) and not record.relays:
         raise LabError(
-            f"lab {record.name!r} has nothing between its programs that could cut or slow a wire: "
-            f"start it with hvlab up --relay, or with --fabric {NETNS}"
+            f"links of lab {record.name!r} cannot be cut or slowed: start it with hvlab up "
+            f"--relay, or with --fabric {NETNS}"
         )
     topology = load_topology(record.topology_path)
     for name in (host, *((peer,) if peer else ())):
         if name not in hosts(topology):
             known = ", ".join(hosts(topology))
-            raise UnknownNode(f"lab {record.name!r} has no {name!r}: it has {known}")
+            raise UnknownNode(f"lab {record.name!r} has no host {name!r}: its hosts are {known}")
     if peer == host:
-        raise LabError(f"{host} has no wire to itself: name another node, or leave --peer out")
+        raise LabError(f"{host} has no link to itself: name another node, or omit --peer")
     if network is not None and network not in topology.networks:
-        raise LabError(
-            f"there is no network {network!r}: {did_you_mean(network, topology.networks)}"
-        )
+        raise LabError(f"unknown network {network!r}: {did_you_mean(network, topology.networks)}")
     if kind is not None and kind not in CLASSES:
-        raise LabError(f"{kind!r} is no class of traffic: {did_you_mean(kind, CLASSES)}")
+        raise LabError(f"unknown traffic class {kind!r}: {did_you_mean(kind, CLASSES)}")
     if way not in WAYS:
-        raise LabError(f"{way!r} is no way: {did_you_mean(way, WAYS)}")
+        raise LabError(f"invalid direction {way!r}: {did_you_mean(way, WAYS)}")
     found = [
         net
         for net in (topology.networks if network is None else (network,))
         if host in hosts_on(topology, net) and (not peer or peer in hosts_on(topology, net))
     ]
     if not found:
-        others = f" with {peer}" if peer else ""
-        raise LabError(f"{host} shares no such network{others}: nothing can be cut")
+        others = f" in common with {peer}" if peer else ""
+        raise LabError(f"{host} has no matching network{others}: there is nothing to cut")
     chosen: Way = "out" if way == "out" else "in" if way == "in" else "both"
     return tuple(
         Cut(
@@ -84,18 +86,20 @@ def wanted(
 def slowed(
     record: LabRecord, where: tuple[Cut, ...], rate_bytes_per_s: int, delay_s: float
 ) -> tuple[Cut, ...]:
-    """The same wires with a lower rate, a longer delay or both, each a fault of its own."""
+    """Return faults that limit the rate of these links, add a delay, or both, as separate
+    faults.
+    """
     if record.fabric == NETNS and 0 < rate_bytes_per_s < RATE_MIN:
         raise LabError(
-            f"{exact_bit_rate(rate_bytes_per_s)} is slower than the fabric {NETNS} can make a "
-            f"wire: choose at least {exact_bit_rate(RATE_MIN)}"
+            f"{exact_bit_rate(rate_bytes_per_s)} is below the minimum rate of the {NETNS} fabric: "
+            f"choose at least {exact_bit_rate(RATE_MIN)}"
         )
     rates = [replace(one, rate_bytes_per_s=rate_bytes_per_s) for one in where if rate_bytes_per_s]
     return (*rates, *(replace(one, delay_s=delay_s) for one in where if delay_s))
 
 
 def cut(record: LabRecord, more: tuple[Cut, ...]) -> tuple[Cut, ...]:
-    """All that is cut from now on."""
+    """Add faults, and return all that are now active."""
     _check_relayed(record, more)
 
     def change(now: tuple[Cut, ...]) -> tuple[Cut, ...]:
@@ -107,7 +111,7 @@ def cut(record: LabRecord, more: tuple[Cut, ...]) -> tuple[Cut, ...]:
 
 
 def heal(record: LabRecord, less: tuple[Cut, ...]) -> tuple[Cut, ...]:
-    """All that is still cut."""
+    """Remove faults, and return all that are still active."""
 
     def change(now: tuple[Cut, ...]) -> tuple[Cut, ...]:
         for one in less:
@@ -122,27 +126,31 @@ def heal_all(record: LabRecord) -> tuple[Cut, ...]:
 
 
 def _has_rules(record: LabRecord) -> bool:
-    """Whether the kernel is between its programs, which can drop what passes."""
+    """Return whether the fabric can drop packets with kernel rules."""
     return record.fabric == NETNS or record.fabric == COMPOSE
 
 
 def _check_relayed(record: LabRecord, cuts: tuple[Cut, ...]) -> None:
-    """On loopback only what goes through the relay can be hurt, and all of it or nothing is."""
+    """Raise LabError unless all cuts can be applied.
+
+    On loopback, only relayed traffic can be affected.
+    """
     if record.fabric == COMPOSE and any(one.slows for one in cuts):
-        raise LabError("wires between containers can be cut, not slowed: --fabric netns does both")
+        raise LabError("links between containers can be cut but not slowed: use --fabric netns")
     if not _has_rules(record):
         relayed = record.relays[0].networks
         if direct := [one.network for one in cuts if one.network not in relayed]:
             other = f"choose --network {relayed[0]}, or " if relayed else ""
             raise LabError(
-                f"nothing is between the programs of lab {record.name!r} on {', '.join(direct)}: "
-                f"{other}start the lab with hvlab up --relay"
+                f"lab {record.name!r} has no relay on {', '.join(direct)}: {other}start the lab "
+                "with hvlab up --relay"
             )
     by_class = [one for one in cuts if one.slows or not _has_rules(record)]
     if any(one.port and not classes_of(one, doors(record)) for one in by_class):
         of_class = f" for {cuts[0].kind} traffic" if cuts[0].kind else ""
         raise LabError(
-            f"no program of a lab listens on port {cuts[0].port}{of_class}: name a --class alone"
+            f"no program of the lab listens on port {cuts[0].port}{of_class}: use --class without "
+            "--port"
         )
 
 
@@ -153,7 +161,7 @@ def _change(
         before = records.cuts(record.state_dir)
         after = change(before)
         if record.fabric == NETNS:
-            from lab.netns.rewiring import rewire  # loads what speaks netlink
+            from lab.netns.rewiring import rewire  # imported late: it loads the netlink library
 
             rewire(record, before, after)
         elif record.fabric == COMPOSE:
@@ -171,13 +179,15 @@ def _set_in_relay(record: LabRecord, cuts: tuple[Cut, ...]) -> None:
 
 
 def faults(record: LabRecord, cuts: tuple[Cut, ...]) -> list[Fault]:
-    """What these cuts do to the ways between hosts."""
+    """Translate cuts into faults on the links between hosts."""
     known = doors(record)
     return [fault for one in cuts for fault in faults_of(one, known)]
 
 
 def doors(record: LabRecord) -> list[Door]:
-    """By which ports classes are told: what the lab's relay listens on, if it is between them."""
+    """Return the listeners whose ports identify the traffic classes; none on loopback without a
+    relay.
+    """
     if record.fabric == NETNS:
         return detours.doors(USUAL_PORTS)
     if not record.relays:
@@ -190,13 +200,13 @@ def _lock(record: LabRecord) -> Path:
 
 
 def described(one: Cut) -> str:
-    """As `node1 to everybody on migration, class heartbeat`."""
+    """Describe a cut, as in `node1 to all hosts on migration, class heartbeat`."""
     direction = {"both": "with", "out": "to", "in": "from"}[one.way]
     what = (f", class {one.kind}" if one.kind else "") + (f", port {one.port}" if one.port else "")
-    share = "" if one.share >= 1.0 else f", {one.share * 100:g}% of it"
-    rate = f", at {exact_bit_rate(one.rate_bytes_per_s)}" if one.rate_bytes_per_s else ""
-    delay = f", {one.delay_s * 1000:g} ms later" if one.delay_s else ""
-    where = f"{one.host} {direction} {one.peer or 'everybody'} on {one.network}"
+    share = "" if one.share >= 1.0 else f", {one.share * 100:g}% of packets"
+    rate = f", limited to {exact_bit_rate(one.rate_bytes_per_s)}" if one.rate_bytes_per_s else ""
+    delay = f", delayed by {one.delay_s * 1000:g} ms" if one.delay_s else ""
+    where = f"{one.host} {direction} {one.peer or 'all hosts'} on {one.network}"
     return f"{where}{what}{share}{rate}{delay}"
 
 

@@ -1,4 +1,6 @@
-"""Which wires of a lab are measured, what was set on them, and what came of it."""
+"""Selection of the links to measure, and comparison of each measurement with the link's
+settings.
+"""
 
 import os
 import time
@@ -28,7 +30,7 @@ RELAY = "the relay"
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """One way: what it was seen to do, and what of that is as it was set."""
+    """The measurement of one direction of a link, and which of its values match the settings."""
 
     way: Way
     kind: TrafficClass
@@ -37,11 +39,14 @@ class Row:
     as_set: dict[str, bool]
     sent_bytes: int | None
     received_bytes: int | None
-    """Of this class by the sender's and the receiver's end meanwhile; None: nobody counts them."""
+    """The bytes of this class that the relay counted at each end; None if it does not count
+    them.
+    """
 
     late: tuple[str, ...]
-    """Who had too little time, where a figure is off: it says nothing then. Want of time spoils no
-    figure that is as it was set.
+    """The processes that were short of CPU time, which makes a mismatch inconclusive.
+
+    Empty if all values match, since those are valid regardless.
     """
 
     def public(self) -> dict[str, Any]:
@@ -61,15 +66,17 @@ class Row:
 def probes(
     record: LabRecord, network: str | None, word: str | None
 ) -> list[tuple[Way, TrafficClass, Probe]]:
-    """Every way between two nodes on which something is to happen; all ways of a named network."""
+    """Return a probe for each direction of each link between nodes that has an impairment, or for
+    all links of `network` if it is given.
+    """
     topology = load_topology(record.topology_path)
     if network is not None and network not in topology.networks:
         known = did_you_mean(network, topology.networks)
-        raise LabError(f"there is no network {network!r}: {known}")
+        raise LabError(f"unknown network {network!r}: {known}")
     if word is not None and word not in CLASSES:
-        raise LabError(f"{word!r} is no class of traffic: {did_you_mean(word, CLASSES)}")
+        raise LabError(f"unknown traffic class {word!r}: {did_you_mean(word, CLASSES)}")
     if word is not None and record.fabric == network_faults.NETNS:
-        raise LabError("on the fabric netns only traffic of no class is measured: leave it out")
+        raise LabError("the netns fabric can measure only unclassified traffic: omit --class")
     usual = "client" if record.fabric == network_faults.NETNS else "migration"
     kind = TrafficClass(word or usual)
     wires = Wires(topology)
@@ -93,7 +100,10 @@ def _end(record: LabRecord, node: str, network: str) -> End:
 
 
 def measure(record: LabRecord, chosen: list[tuple[Way, TrafficClass, Probe]]) -> Iterator[Row]:
-    """One after the other, since they share wires; again if the machine had no time just then."""
+    """Run the probes one at a time, since they share links.
+
+    Retry one that was short of CPU time.
+    """
     for way, kind, probe in chosen:
         row = _measured(record, way, kind, probe)
         for _ in range(TRIES - 1):
@@ -129,7 +139,7 @@ def _measured(record: LabRecord, way: Way, kind: TrafficClass, probe: Probe) -> 
 
 
 def _counted(record: LabRecord, way: Way, kind: TrafficClass) -> dict[str, int]:
-    """What the relay has counted of a class at both ends of a way; empty where it does not."""
+    """Return the relay's counters for a class at both ends of a link; empty without a relay."""
     if not record.relays:
         return {}
     answer = ask_relay(record, {"do": "counters"})

@@ -1,4 +1,6 @@
-"""Measures one way between two hosts of a lab with datagrams and a connection of its own."""
+"""Measurement of loss, delay and throughput in one direction between two hosts, over UDP and
+TCP.
+"""
 
 import contextlib
 import select
@@ -19,15 +21,15 @@ DATAGRAMS = 1000
 PAUSE_S = 0.001
 CONTENT = struct.Struct("=d")
 DATAGRAM_BYTES = CONTENT.size + 42
-"""With the headers of Ethernet, IP and UDP."""
+"""Including the Ethernet, IP and UDP headers."""
 
 SO_TIMESTAMPNS = 35
-"""Linux: the kernel says when a datagram arrived, however late it is read."""
+"""Linux socket option: the kernel timestamps each datagram on arrival, however late it is read."""
 
 TIMESPEC = struct.Struct("@ll")
 FRAME_BYTES = SEGMENT_BYTES + SEGMENT_HEADERS_BYTES
 RATE_OVER_S, SETTLES_IN_S, SETTLES_IN_ROUND_TRIPS = 1.0, 0.3, 10
-"""A connection begins slowly, and sends twice as much with every answer."""
+"""The throughput is measured after a warm-up, because of TCP slow start."""
 
 WINDOW_BYTES_MIN, WINDOW_BYTES_MAX = 64 << 10, 16 << 20
 WINDOW_S = 0.1
@@ -36,7 +38,9 @@ PATIENCE_S = 3.0
 
 @dataclass(frozen=True, slots=True)
 class End:
-    """One of the two hosts: where others reach it, where it is itself, and in which namespace."""
+    """One host: the address at which others reach it, the address that it binds, and its
+    namespace.
+    """
 
     known_at: str
     address: str
@@ -55,7 +59,7 @@ class End:
 
 @dataclass(slots=True)
 class Timers:
-    """How many were waited for, and how many of them came late."""
+    """The number of timers waited for, and how many of them fired late."""
 
     count: int = 0
     late: int = 0
@@ -67,7 +71,9 @@ class Timers:
 
 @dataclass(slots=True)
 class Probe:
-    """From `sender` to `receiver`, on a port of the class that is meant."""
+    """A measurement from `sender` to `receiver`, on a port that belongs to the wanted traffic
+    class.
+    """
 
     sender: End
     receiver: End
@@ -88,7 +94,7 @@ class Probe:
         )
 
     def _datagrams(self) -> tuple[int, list[float]]:
-        """How many were sent, and how long each one took that arrived."""
+        """Send datagrams. Return how many were sent, and the delay of each one that arrived."""
         rate = self.was_set.rate_bytes_per_s
         pause_s = max(PAUSE_S, 4 * DATAGRAM_BYTES / rate if rate else 0.0)
         count = max(1, min(DATAGRAMS, int(PATIENCE_S / pause_s)))
@@ -110,7 +116,9 @@ class Probe:
         return count, delays
 
     def _rate(self) -> float | None:
-        """Bytes of frames in a second; None where no connection comes about."""
+        """Return the throughput in bytes per second, including frame headers, or None if connecting
+        fails.
+        """
         with contextlib.ExitStack() as opened:
             listener = opened.enter_context(self.receiver.socket(socket.SOCK_STREAM, self.port))
             out = opened.enter_context(self.sender.socket(socket.SOCK_STREAM))
@@ -124,7 +132,9 @@ class Probe:
             return _carried(out, opened.enter_context(ear), self._window_bytes(), settles_in_s)
 
     def _window_bytes(self) -> int:
-        """What is under way at a time: enough to fill the wire, and no queue for those after it."""
+        """Return how many bytes to keep in flight: enough to fill the link, without queuing up for
+        the next probe.
+        """
         rate = self.was_set.rate_bytes_per_s
         if not rate:
             return WINDOW_BYTES_MAX
@@ -132,7 +142,7 @@ class Probe:
 
 
 def _heard_until(ear: socket.socket, end_s: float) -> Iterator[float]:
-    """How long each datagram took that arrives until then."""
+    """Yield the delay of each datagram that arrives until `end_s`."""
     while True:
         left_s = end_s - time.perf_counter()
         with contextlib.suppress(BlockingIOError):
@@ -148,7 +158,7 @@ def _heard_until(ear: socket.socket, end_s: float) -> Iterator[float]:
 def _carried(
     out: socket.socket, ear: socket.socket, window_bytes: int, settles_in_s: float
 ) -> float:
-    """Bytes of frames a second, once the wire has settled."""
+    """Stream data and return the throughput after the warm-up, including frame headers."""
     content, buffer = memoryview(bytes(1 << 18)), bytearray(1 << 20)
     out.setblocking(False)
     ear.setblocking(False)
@@ -168,7 +178,7 @@ def _carried(
             from_s, counted_from = now_s, got
     rate = (got - counted_from) / (now_s - from_s) * FRAME_BYTES / SEGMENT_BYTES
     ear.settimeout(PATIENCE_S)
-    with contextlib.suppress(OSError):  # what is under way would be in the way of the next one
+    with contextlib.suppress(OSError):  # drain, so as not to disturb the next probe
         while got < sent and (more := ear.recv_into(buffer)):
             got += more
     return rate

@@ -145,7 +145,7 @@ def test_what_an_operator_has_sworn_to_is_neither_kept_nor_broken() -> None:
     (first, *_) = judged(record(*WHOLE, forced, *twice)).findings
 
     assert first.verdict is Verdict.NOT_JUDGED
-    assert "from line 8 on, an operator has sworn" in first.why
+    assert "forced at line 8" in first.why
 
 
 @pytest.mark.parametrize("identity", CASES)

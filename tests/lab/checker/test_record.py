@@ -30,11 +30,11 @@ def test_the_last_line_may_be_torn() -> None:
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ([], "no lines"),
-        (["nonsense\n"], "line 1 is no JSON"),
-        (["nonsense", as_text(GUEST)], "line 1 is no JSON"),
-        (["3\n"], "no JSON object"),
-        (['{"what": "weather", "at": 1}\n'], "'weather': known are lab, guest"),
+        ([], "empty"),
+        (["nonsense\n"], "line 1 is not valid JSON"),
+        (["nonsense", as_text(GUEST)], "line 1 is not valid JSON"),
+        (["3\n"], "not a JSON object"),
+        (['{"what": "weather", "at": 1}\n'], "'weather': expected one of lab, guest"),
         ([as_text(GUEST), '{"what": "leader", "at": 1, "name": "c1"}\n'], "line 2, term: "),
         (['{"what": "lab", "at": 1, "format": 2}\n'], "line 1, format: "),
     ],

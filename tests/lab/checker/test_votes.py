@@ -18,5 +18,7 @@ def test_changed_votes_need_a_quorum_of_the_old_ones_too() -> None:
     alone = record(*knows(1.0, 1), view(2.0, 1), *knows(4.0, 2, ["node1"]), few)
     together = record(*knows(1.0, 1), view(2.0, 1), *knows(4.0, 2, ["node1", "node2"]), few)
 
-    assert [one.text for one in views_have_quorum(alone)] == ["view 2 holds with 1 of 3 votes"]
+    assert [one.text for one in views_have_quorum(alone)] == [
+        "view 2 was committed with 1 of 3 votes"
+    ]
     assert not list(views_have_quorum(together))

@@ -46,7 +46,7 @@ def test_a_clock_that_is_further_off_is_a_mistake_in_the_topology(rate: str) -> 
 
 
 def test_only_a_clock_of_ones_own_can_be_turned(tmp_path: Path) -> None:
-    with pytest.raises(LabError, match="clock of this machine"):
+    with pytest.raises(LabError, match="host's clock"):
         turn(record(tmp_path), "node1", 1.01)
 
 
@@ -61,5 +61,5 @@ def test_a_clock_that_nobody_looks_at_proves_nothing(tmp_path: Path) -> None:
     path = make_clock(tmp_path, "node1", 1.0)
 
     assert path == clock_path(tmp_path, "node1")
-    with pytest.raises(Inconclusive, match="does not run"):
+    with pytest.raises(Inconclusive, match="is not running"):
         turn(record(tmp_path), "node1", 1.01)

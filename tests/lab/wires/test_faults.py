@@ -49,8 +49,8 @@ def test_without_a_network_every_wire_that_both_are_on_is_meant(lab: LabRecord) 
         ({"network": "cvs"}, "csv"),
         ({"kind": "heartbeats"}, "heartbeat"),
         ({"way": "outwards"}, "out"),
-        ({"peer": "n1"}, "no wire to itself"),
-        ({"peer": "n2", "network": "csv"}, "shares no such network"),
+        ({"peer": "n1"}, "no link to itself"),
+        ({"peer": "n2", "network": "csv"}, "no matching network in common with n2"),
     ],
 )
 def test_what_cannot_be_meant_is_refused_before_anything_is_cut(
@@ -83,7 +83,7 @@ def test_on_loopback_only_networks_behind_the_relay_and_ports_of_programs_can_be
     relayed = replace(lab, fabric="loopback", relays=(relay,))
     with pytest.raises(LabError, match=r"on csv: choose --network lan, or start .* --relay"):
         cut(relayed, wanted(relayed, "n1"))
-    with pytest.raises(LabError, match="no program of a lab listens on port 7000"):
+    with pytest.raises(LabError, match="no program of the lab listens on port 7000"):
         cut(relayed, wanted(relayed, "n1", network="lan", port=7000))
     with pytest.raises(LabError, match="port 6600 for heartbeat traffic"):
         cut(relayed, wanted(relayed, "n1", network="lan", kind="heartbeat", port=6600))
@@ -94,7 +94,7 @@ def test_on_loopback_only_networks_behind_the_relay_and_ports_of_programs_can_be
 
 def test_a_wire_in_a_namespace_is_slowed_by_ports_that_tell_a_class(lab: LabRecord) -> None:
     odd = slowed(lab, wanted(lab, "n1", port=7000), 0, 0.02)
-    with pytest.raises(LabError, match="no program of a lab listens on port 7000"):
+    with pytest.raises(LabError, match="no program of the lab listens on port 7000"):
         cut(lab, odd)
 
 
@@ -114,6 +114,6 @@ def test_a_rate_a_delay_and_a_loss_are_faults_beside_each_other(lab: LabRecord) 
 
 def test_a_cut_is_told_in_words() -> None:
     whole = Cut(host="n1", network="csv")
-    assert described(whole) == "n1 with everybody on csv"
+    assert described(whole) == "n1 with all hosts on csv"
     part = Cut(host="n1", network="csv", peer="n2", way="out", kind="migration", share=0.25)
-    assert described(part) == "n1 to n2 on csv, class migration, 25% of it"
+    assert described(part) == "n1 to n2 on csv, class migration, 25% of packets"

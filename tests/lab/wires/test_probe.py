@@ -58,5 +58,5 @@ def test_words_that_mean_nothing_are_refused_with_those_that_do(lab: LabRecord) 
         probes(lab, "lam", None)
     with pytest.raises(LabError, match="heartbeat"):
         probes(lab, None, "heartbeats")
-    with pytest.raises(LabError, match="only traffic of no class"):
+    with pytest.raises(LabError, match="only unclassified traffic"):
         probes(replace(lab, fabric="netns"), None, "heartbeat")
