@@ -1,4 +1,4 @@
-"""Carries out what the coordinator's core wants, and tells it what happens. Decides nothing."""
+"""The driver of the coordinator's core: it executes the core's actions and feeds it events."""
 
 import asyncio
 import itertools
@@ -46,35 +46,46 @@ from protocol.messages import FromAgent, Message, ToAgent
 from protocol.names import AttemptId
 
 UNSENT_MESSAGES_MAX = 1000
-"""An agent that leaves more than this unread is hung up on; it connects anew and says what it has.
+"""An agent with more unsent messages than this is disconnected.
+
+It reconnects and reports its state again.
 """
 
 ROWS_AT_ONCE = 1000
 
 TIMER_S_MAX = 1.0
-"""The loop's timers stand still while the machine is suspended and the clock of leases does not."""
+"""Event loop timers stop while the machine is suspended, but the lease clock keeps running."""
 
 HASTE_S_MAX = 0.1
-"""Longer than an agent's: it begins while a post-copy names its missing pages, and mostly waits."""
+"""The longest real-time boost.
 
-STOPPING = Declined(503, "stopping", "The coordinator is stopping: ask again once it is back.")
-LEFT_OPEN = Unknown("The coordinator stopped before it knew: look whether it was done.")
+Longer than an agent's, because it starts while a post-copy sends its discard bitmap and is mostly
+spent waiting.
+"""
+
+STOPPING = Declined(503, "stopping", "The coordinator is shutting down. Retry when it is back.")
+LEFT_OPEN = Unknown(
+    "The coordinator stopped before the outcome was known. Check whether the operation took effect."
+)
 
 
 class Onlooker(Protocol):
-    """Whom the driver tells that there is something new to see. It must not wait, nor ask back."""
+    """A listener for changes in the driver.
+
+    Its methods must not block or call back into the driver.
+    """
 
     def changed(self) -> None:
-        """Something has happened, so the picture may be another."""
+        """Called after every event; the status snapshot may have changed."""
 
     def written(self) -> None:
-        """The store has answered a transaction, so the event log may be longer."""
+        """Called after every store transaction; the event log may have grown."""
 
     def progressed(self, attempt: AttemptId) -> None: ...
 
 
 class Occupant(Protocol):
-    """Who answers operators and agents: a driver that leads, or a follower."""
+    """The server of operator requests and agent links: a leader's driver, or a follower."""
 
     def picture(self) -> Picture: ...
 
@@ -84,10 +95,10 @@ class Occupant(Protocol):
 
 
 class Driver:
-    """Joins one core with its store, its agents and its operators.
+    """Connects one core to its store, its agents and its operators.
 
-    All state changes happen in `_feed`, on the event loop, one event at a time. An error of the
-    core ends `run`: a leader that contradicts itself must not go on leading.
+    All state changes happen in `_dispatch`, on the event loop, one event at a time. An exception in
+    the core ends `run`, because a leader with inconsistent state must not keep leading.
     """
 
     def __init__(
@@ -120,15 +131,16 @@ class Driver:
         self._onlooker = onlooker
 
     def picture(self) -> Picture:
-        """The core's picture, taken once between two events: nothing else changes it."""
+        """Return the core's status snapshot, cached until the next event."""
         if self._seen is None:
             self._seen = self.core.picture()
         return self._seen
 
     async def run(self) -> None:
-        """Lead, or try to, until `stop`. Links and questions that come earlier wait for it.
+        """Lead, or try to, until `stop` is called.
 
-        At the end, what the store is doing is awaited, so that it may be closed.
+        Links and requests that arrive earlier wait for the start. Pending store operations are
+        awaited before this returns, so the caller can close the store.
         """
         try:
             async with self._group:
@@ -144,7 +156,7 @@ class Driver:
                 self._timer.cancel()
 
     def stop(self) -> None:
-        """From now on nothing reaches the core; every link ends and every question is answered."""
+        """Stop feeding the core, close every link and answer every pending request."""
         if not self._end.done():
             self._end.set_result(None)
         self._begun.set()
@@ -155,7 +167,7 @@ class Driver:
                 answer.set_result(LEFT_OPEN)
 
     async def ask(self, request: Request) -> Response:
-        """Put an operator's question to the core; the answer comes once the store has it."""
+        """Pass an operator's request to the core, and return the response once it is stored."""
         await self._begun.wait()
         if self._end.done():
             return STOPPING
@@ -169,12 +181,12 @@ class Driver:
             del self._answers[number]
 
     async def meet(self, neighbours: Neighbours) -> None:
-        """Tell the core what other clusters of this coordinator have now."""
+        """Give the core the current state of this coordinator's other clusters."""
         await self._begun.wait()
         self._feed(Met(neighbours))
 
     async def serve(self, link: Link) -> None:
-        """Talk with one agent until its link ends."""
+        """Exchange messages with one agent until its link closes."""
         await self._begun.wait()
         if self._end.done():
             return
@@ -198,17 +210,17 @@ class Driver:
 
     def _said(self, link: LinkId, message: Message) -> None:
         if not isinstance(message, FromAgent):
-            raise ProtocolError(f"{type(message).__name__} is not for a coordinator")
+            raise ProtocolError(f"unexpected message for a coordinator: {type(message).__name__}")
         self._feed(Said(link, message))
 
     async def _send_all(self, link: Link, outbox: Outbox[ToAgent]) -> None:
-        """Send what the core says, in order, until its end or that of the link."""
+        """Send the core's messages in order until the outbox or the link closes."""
         try:
             await outbox.sent()
         except PeerUnreachable as exc:
             self._log.info("link-broke", peer=link.peer, reason=str(exc))
         except ProtocolError as exc:
-            # The rest would be a story with a gap: the agent connects anew and says what it has.
+            # Later messages would leave a gap. The agent reconnects and reports its state again.
             self._log.error("message-not-sendable", peer=link.peer, reason=str(exc))
         await link.close()
 
@@ -220,7 +232,7 @@ class Driver:
             self._haste.follow(self.core.is_awaited)
             self._plan_tick()
         except Exception as exc:
-            # Wherever the event came from, it is `run` that fails, and the program with it.
+            # Fail `run`, and with it the process, whichever task delivered the event.
             self._end.set_exception(exc)
             raise
         finally:
@@ -229,7 +241,7 @@ class Driver:
             self._onlooker.changed()
 
     def _plan_tick(self) -> None:
-        """Look again when the core wants to be woken, or a little earlier."""
+        """Set the timer for the core's next deadline, at most `TIMER_INTERVAL_MAX_S` ahead."""
         at = self._loop.time() + min(max(0.0, self.core.wake_at() - self._clock()), TIMER_S_MAX)
         if self._timer is not None:
             if self._tick_at <= at:
@@ -278,7 +290,7 @@ class Driver:
             outbox.say(message)
 
     def _hang_up(self, link: LinkId) -> None:
-        """End the link once what waits is sent."""
+        """Close the link after its queued messages are sent."""
         outbox = self._outboxes.get(link)
         if outbox is None:
             return
@@ -288,9 +300,9 @@ class Driver:
         try:
             result = await self.store.transact(txn)
         except (StoreError, StoreIndefinite) as exc:
-            # A definite error may be repeated as well: the same words serve both.
+            # A definite failure is also safe to retry, so both are reported as indefinite.
             result = Indefinite(str(exc))
-        self._feed(Answered(work, result))  # first: somebody waits for what follows from it
+        self._feed(Answered(work, result))  # before logging: a paused guest may be waiting
         match result:
             case Applied():
                 self._log_events(txn)

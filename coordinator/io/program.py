@@ -1,4 +1,4 @@
-"""The life of a coordinator's process: what it opens, in which order, and how it ends."""
+"""Startup and shutdown of the coordinator process."""
 
 import asyncio
 import contextlib
@@ -35,12 +35,12 @@ from protocol.io.link import serve_links
 from protocol.names import Timing
 
 SHUTDOWN_S = 2.0
-"""How long answers that are on their way may take once it ends."""
+"""How long responses in flight may take during shutdown."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Settings:
-    """What the command line says."""
+    """The command-line settings."""
 
     state_dir: Path
     lab: str
@@ -52,16 +52,16 @@ class Settings:
     timing: Timing
     ready_fd: int | None
     etcd: tuple[str, ...] = ()
-    """Endpoints of the etcd that several coordinators share; without any, it is SQLite."""
+    """Endpoints of the etcd that several coordinators share. Empty: use SQLite."""
 
     cluster_prefix: str = ""
-    """Below it lies all that this cluster keeps in etcd; empty: `hvlab/LAB`."""
+    """The prefix of this cluster's keys in etcd. Empty: `hvlab/LAB`."""
 
     node_folders: tuple[str, ...] = ()
 
 
 async def run(settings: Settings) -> None:
-    """Lead, or follow, until SIGTERM or SIGINT. A start that fails has changed no row."""
+    """Lead or follow until SIGTERM or SIGINT. A failed start changes no row."""
     _make_state_dir(settings.state_dir)
     async with contextlib.AsyncExitStack() as opened:
         rooms = Rooms(partial(_furnished, settings), settings.timing, grows=not settings.etcd)
@@ -87,19 +87,19 @@ async def run(settings: Settings) -> None:
 
 
 def _folder(state_dir: Path, room: int) -> Path:
-    """Of a room; the first has the state folder itself."""
+    """Return the folder of a cluster slot. Slot 1 uses the state folder itself."""
     return state_dir if room == 1 else state_dir / "clusters" / str(room)
 
 
 def _rooms_kept(state_dir: Path) -> int:
-    """How many rooms an earlier life has left; they are numbered without a gap."""
+    """Count the cluster slots from earlier runs. Slots are numbered without gaps."""
     return next(n for n in itertools.count(1) if not (_folder(state_dir, n + 1) / STORE).exists())
 
 
 async def _furnished(
     settings: Settings, room: int
 ) -> tuple[SqliteStore | EtcdStore, Seat | LoneSeat]:
-    """The store of a room, and who leads by it."""
+    """Open the store of a cluster slot and create the role that serves it."""
     store = await _opened(settings, room)
     try:
         config = partial(_config, settings, await store.secret(), room)
@@ -129,10 +129,10 @@ async def _opened(settings: Settings, room: int) -> SqliteStore | EtcdStore:
 async def serve_http(
     app: web.Application, host: str, port: int
 ) -> tuple[Callable[[], Awaitable[None]], str]:
-    """Listen on one address; how to end it, and its URL."""
+    """Serve `app` on one address. Return a shutdown function and the URL."""
     sock = _tcp_socket(host, port)
     try:
-        # A subscriber or asker that hangs up ends its handler; what it asked goes on in the core.
+        # A client that disconnects cancels its handler; its request continues in the core.
         runner = web.AppRunner(
             app,
             handler_cancellation=True,
@@ -149,7 +149,7 @@ async def serve_http(
 
 
 class _HttpLog(logging.Handler):
-    """What the HTTP library has to say. Bytes that are no HTTP are a stranger's mistake: a line."""
+    """Forwards aiohttp's log to structlog. Malformed HTTP is a client error and gets one line."""
 
     def emit(self, record: logging.LogRecord) -> None:
         log = structlog.get_logger(part="api")
@@ -161,7 +161,9 @@ class _HttpLog(logging.Handler):
 
 
 def _http_log() -> logging.Logger:
-    log = logging.Logger("http", logging.INFO)  # apart from the tree: nobody else prints it, too
+    log = logging.Logger(
+        "http", logging.INFO
+    )  # outside the logger tree, so nothing prints it twice
     log.addHandler(_HttpLog())
     return log
 
@@ -171,7 +173,7 @@ def address_text(host: str, port: int) -> str:
 
 
 def _leader(settings: Settings, room: int) -> str:
-    """What it is called where it leads; each cluster's log names another one."""
+    """Return the leader name for a slot. Each cluster's log gets a different one."""
     return settings.leader if room == 1 else f"{settings.leader}/{room}"
 
 
@@ -189,7 +191,10 @@ def _config(settings: Settings, secret: bytes, room: int) -> CoordinatorConfig:
 
 
 def _life(folder: Path) -> str:
-    """What tells the coordinator of this state folder from others of its name."""
+    """Return the id that distinguishes this coordinator from others with the same name.
+
+    It is created on first use and stored in the state folder.
+    """
     path = folder / "life"
     try:
         if not path.exists():
@@ -198,19 +203,20 @@ def _life(folder: Path) -> str:
             write_set.replace(path)
         return path.read_text(encoding="ascii").strip()
     except (OSError, UnicodeDecodeError) as exc:
-        raise Refused(f"the file {path} cannot be made or read: {exc}") from exc
+        raise Refused(f"cannot create or read {path}: {exc}") from exc
 
 
 def _make_state_dir(folder: Path) -> None:
-    """A folder that nobody else may write to, or a sentence why not."""
+    """Create the state folder. Raises `Refused` if that fails or other users can write to it."""
     try:
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         found = folder.stat()
     except OSError as exc:
-        raise Refused(f"the state folder {folder} cannot be made: {exc.strerror}") from exc
+        raise Refused(f"cannot create the state folder {folder}: {exc.strerror}") from exc
     if found.st_uid != os.geteuid() or found.st_mode & (stat.S_IWGRP | stat.S_IWOTH):
         raise Refused(
-            f"others may write to the state folder {folder}: name one of your own, mode 0700"
+            f"other users can write to the state folder {folder}: use a folder that you own, with "
+            "mode 0700"
         )
 
 
@@ -220,7 +226,7 @@ def _tcp_socket(host: str, port: int) -> socket.socket:
     try:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         sock.bind((host, port))
-        sock.listen(128)  # bound alone, two could still hold the port
+        sock.listen(128)  # with SO_REUSEADDR, bind alone does not claim the port
     except OSError as exc:
         sock.close()
         raise Refused(f"cannot listen on {host} port {port} for the API: {exc.strerror}") from exc
@@ -230,6 +236,6 @@ def _tcp_socket(host: str, port: int) -> socket.socket:
 
 def _say_ready(fd: int, control: list[str], api: str) -> None:
     said = {"pid": os.getpid(), "control": control, "api": api}
-    # A launcher that has gone meanwhile takes nothing from the coordinator.
+    # The coordinator keeps running if its launcher has already exited.
     with contextlib.suppress(BrokenPipeError), os.fdopen(fd, "wb", buffering=0) as pipe:
         pipe.write(b"ready " + json.dumps(said).encode() + b"\n")

@@ -1,4 +1,4 @@
-"""How handlers reach the core: they ask it and wait, or look at its newest picture."""
+"""The handlers' access to the core: send a request, or read the latest status snapshot."""
 
 import asyncio
 from collections.abc import Iterable
@@ -11,9 +11,14 @@ from coordinator.status.snapshot import Data, Picture
 from protocol.suggestions import unknown
 
 ASK_S = 60.0
-"""So long an operator waits for the store, and for a view to hold, before the outcome is open."""
+"""How long a request waits for the store and for a view to commit.
 
-NOT_YET = Unknown("There is no answer yet, and it may still be done: look before you ask again.")
+After that its outcome is reported as unknown.
+"""
+
+NOT_YET = Unknown(
+    "The request timed out and may still take effect. Check the state before you retry."
+)
 
 
 class Asker:
@@ -33,18 +38,20 @@ class Asker:
             return reply_to(NOT_YET, status)
 
     def unknown_attempt(self, number: str) -> Reply:
-        message = f"There is no migration attempt {number!r}: name one that exists."
+        message = f"There is no migration attempt {number!r}: check the attempt number."
         return self.missing("unknown-attempt", message)
 
     def unknown(
-        self, thing: str, name: str, rows: Iterable[Data], otherwise: str = "name one that exists"
+        self, thing: str, name: str, rows: Iterable[Data], otherwise: str = "check the name"
     ) -> Reply:
-        """None of the `rows` has that name."""
+        """Return the error for a name that is not in `rows`, suggesting a similar one if there is
+        any.
+        """
         message = unknown(thing, name, (row["name"] for row in rows if row["name"]), otherwise)
         return self.missing(f"unknown-{thing.split()[-1].lower()}", message)
 
     def missing(self, code: str, message: str) -> Reply:
-        """A coordinator that does not lead may not know it yet, and must not deny it."""
+        """Return 404, or 503 if this coordinator is not leading and so may have stale data."""
         if waiting := self.picture.waiting:
             return error(HTTPStatus.SERVICE_UNAVAILABLE, "no-quorum", waiting)
         return error(HTTPStatus.NOT_FOUND, code, message)

@@ -1,4 +1,4 @@
-"""The OpenAPI document as a page for people: no script, and nothing from outside."""
+"""The OpenAPI document as an HTML page, without scripts or external resources."""
 
 import json
 from collections.abc import Mapping
@@ -9,7 +9,7 @@ from typing import Any
 
 def docs_page(document: Mapping[str, Any]) -> str:
     """Render `document` with `docs_page.html`. All its text is HTML-escaped."""
-    import jinja2  # imported here to keep it out of the coordinator's start
+    import jinja2  # imported lazily to keep startup fast
 
     environment = jinja2.Environment(
         autoescape=True, undefined=jinja2.StrictUndefined, trim_blocks=True, lstrip_blocks=True

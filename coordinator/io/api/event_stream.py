@@ -1,8 +1,8 @@
-"""Tells subscribers what happens, as server-sent events, as fast as each of them reads.
+"""Server-sent events, delivered to each subscriber at the rate at which it reads.
 
-Nothing is queued for anybody. Of the event log a subscriber has only its place: what comes next is
-read from the newest lines, which are kept, or from the store. Of a migration's progress and of the
-status it is told the newest, however many there were since it last listened.
+There are no per-subscriber queues. For the event log a subscriber has only a cursor, and the next
+events come from a cache of recent ones or from the store. Migration progress and status updates are
+coalesced: a subscriber gets only the latest.
 """
 
 import asyncio
@@ -29,15 +29,18 @@ KEPT_EVENTS = 1000
 PAGE_EVENTS = 256
 SUBSCRIBERS_MAX = 64
 PULSE_S = 0.1
-"""Progress of one attempt, and the status, are told at most so often."""
+"""The minimum interval between status updates, and between progress updates of one attempt."""
 
 REST_TIMES = 9
 REST_S_MAX = 1.0
-"""A picture of a large cluster takes its time to make: then so much longer is rested after it."""
+"""A snapshot of a large cluster is slow to build.
+
+After each one the stream idles for `IDLE_FACTOR` times as long as it took, up to this limit.
+"""
 
 KEEPALIVE_S = 10.0
 SEND_TIMEOUT_S = 30.0
-"""Whoever reads nothing for so long is hung up on; it comes back with the id it has seen last."""
+"""A subscriber that reads nothing for this long is disconnected. It can resume from its last id."""
 
 STATE = "state"
 
@@ -48,7 +51,11 @@ def words(data: Any) -> str:
 
 @dataclass(slots=True, eq=False)
 class _Subscriber:
-    """`at` is the index of the last event it was told; `news` the newest of everything else."""
+    """One client.
+
+    `cursor` is the index of the last event sent; `updates` holds the latest unsent status and
+    progress.
+    """
 
     at: int
     news: dict[str | AttemptId, str] = field(default_factory=dict)
@@ -56,7 +63,7 @@ class _Subscriber:
 
 
 class Feed:
-    """Watches the driver (`Onlooker`) and tells all subscribers; `run` it beside the driver."""
+    """Observes the driver and publishes to all subscribers. Start `run` alongside the driver."""
 
     def __init__(self, store: Store, picture: Callable[[], Picture]) -> None:
         self._store = store
@@ -70,7 +77,7 @@ class Feed:
         self._state = ""
         self._closed = False
 
-    # What the driver says. Nothing here may take time.
+    # Observer callbacks. They must not block.
 
     def changed(self) -> None:
         if self._subscribers:
@@ -85,7 +92,7 @@ class Feed:
             self._attempts.add(attempt)
             self._moved.set()
 
-    # What goes out.
+    # Publishing
 
     async def run(self) -> None:
         async with asyncio.TaskGroup() as group:
@@ -103,29 +110,29 @@ class Feed:
         return len(self._subscribers) >= SUBSCRIBERS_MAX
 
     async def newest(self) -> int:
-        """The index of the newest event; 0 if there is none."""
+        """Return the index of the newest event, or 0 if there is none."""
         return await log_query.newest_index(self._store)
 
     async def after(self, index: int, limit: int = PAGE_EVENTS) -> list[dict[str, Any]]:
-        """The events that follow event `index`, oldest first, as the store has them now."""
+        """Read the events after event `index` from the store, oldest first."""
         return await log_query.following(self._store, index, limit)
 
     async def select(
         self, after: int | None, limit: int, wanted: LogFilter = ALL
     ) -> list[dict[str, Any]]:
-        """Events that `wanted` takes, oldest first: those behind `after`, or the newest."""
+        """Return matching events, oldest first: those after index `after`, or else the newest."""
         if after is None:
             return await log_query.newest(self._store, limit, wanted)
         return await log_query.following(self._store, after, limit, wanted)
 
     async def serve(self, request: web.Request, after: int | None) -> web.StreamResponse:
-        """Follow the log from behind event `after`, or from now on, until one of both leaves."""
+        """Stream events after index `after`, or from now on, until either side closes."""
         last = request.headers.get(EventSourceResponse.DEFAULT_LAST_EVENT_HEADER, "")
         if last.isascii() and last.isdigit() and len(last) <= 12:
             after = int(last)
         stream = EventSourceResponse(send_timeout=SEND_TIMEOUT_S, ping_interval=KEEPALIVE_S)
         with self._subscribed() as subscriber:
-            # Subscribed first, so that what is written meanwhile wakes it.
+            # Subscribe first, so that a concurrent write wakes this subscriber.
             subscriber.at = await self.newest() if after is None else after
             await stream.prepare(request)
             with contextlib.suppress(ConnectionResetError, TimeoutError):
@@ -137,9 +144,9 @@ class Feed:
     def _subscribed(self) -> Iterator[_Subscriber]:
         subscriber = _Subscriber(0)
         if not self._subscribers:
-            self._kept.clear()  # nobody has kept them up to date
+            self._kept.clear()  # not updated while there were no subscribers
             self._longer.set()
-        self._state = ""  # so that the next pulse tells it, to all
+        self._state = ""  # forces the next update to send the status to everyone
         self._moved.set()
         subscriber.wake.set()
         self._subscribers.add(subscriber)
@@ -168,14 +175,14 @@ class Feed:
                 await stream.send(data, event=STATE if what == STATE else "progress")
 
     async def _next(self, index: int) -> list[dict[str, Any]]:
-        """What follows, from the newest lines if they reach back so far; a bell rings for more."""
+        """Return the next events, from the cache if it reaches back far enough."""
         if not self._kept or self._kept[0]["index"] > index + 1:
             return await self.after(index)
         skipped = index + 1 - self._kept[0]["index"]
         return [self._kept[i] for i in range(skipped, min(len(self._kept), skipped + PAGE_EVENTS))]
 
     async def _tell_events(self) -> None:
-        """Read what was added to the log once for all, and wake everybody."""
+        """Read new log events once for all subscribers, then wake them."""
         while True:
             await self._longer.wait()
             self._longer.clear()

@@ -1,4 +1,4 @@
-"""Reads the event log by time, level, node, id and group, a page at a time."""
+"""Paged queries of the event log by time, level, node, id and group."""
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
@@ -16,7 +16,7 @@ LEVELS = ("info", "warning", "error", "critical")
 
 @dataclass(frozen=True, slots=True)
 class LogFilter:
-    """What is None or empty is not looked at; `level` is the least grave that is told."""
+    """Criteria for events. None or empty matches everything; `level` is the minimum severity."""
 
     since: float | None = None
     until: float | None = None
@@ -44,7 +44,7 @@ def _gravity(level: str) -> int:
 
 
 async def newest_index(store: Store) -> int:
-    """The index of the newest event; 0 if there is none."""
+    """Return the index of the newest event, or 0 if there is none."""
     cache = StoreCache()
     cache.apply_row(await store.get(COUNTER))
     return cache.counter.events
@@ -53,7 +53,7 @@ async def newest_index(store: Store) -> int:
 async def following(
     store: Store, after: int, limit: int, wanted: LogFilter = ALL
 ) -> list[dict[str, Any]]:
-    """At most `limit` events behind event `after` that `wanted` takes, oldest first."""
+    """Return up to `limit` matching events after index `after`, oldest first."""
     found: list[dict[str, Any]] = []
     page_rows = limit if wanted == ALL else max(limit, PAGE_ROWS)
     while len(found) < limit:
@@ -66,10 +66,10 @@ async def following(
 
 
 async def newest(store: Store, limit: int, wanted: LogFilter = ALL) -> list[dict[str, Any]]:
-    """The newest `limit` events that `wanted` takes, oldest first.
+    """Return the newest `limit` matching events, oldest first.
 
-    Goes back page by page, and stops at one that is wholly from before `since`: the clocks of two
-    coordinators may differ a little, but not by a page.
+    Scans backwards and stops at the first page that lies entirely before `since`. This tolerates
+    clock skew between coordinators of less than a page of events.
     """
     found: list[dict[str, Any]] = []
     end = await newest_index(store)

@@ -1,7 +1,7 @@
-"""The core's picture as metrics: names and units by Prometheus' conventions, each with a meaning.
+"""Prometheus metrics, computed from the status snapshot.
 
-Migrations are counted over all records that the store has, so that a coordinator that is started
-again, or another that takes over, goes on where the last one was.
+Migration counters cover all records in the store, so they continue after a coordinator restart or
+failover.
 """
 
 from bisect import bisect_left
@@ -18,18 +18,20 @@ from protocol.names import PAGE_BYTES, NodeState, Outcome
 
 TOTAL_S = (0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 120.0, 300.0, 600.0, 1800.0)
 BLACKOUT_S = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 60.0)
-"""Up to where each bucket of a histogram goes; the last one has no end."""
+"""Upper bounds of the histogram buckets. A final +Inf bucket is added."""
 
 Samples = Iterable[tuple[Sequence[str], float]]
 
 
 def families(picture: Picture, events: Mapping[str, int]) -> Iterator[Metric]:
-    """All metrics of this moment; `events` by level. A coordinator that follows tells no more than
-    that: the leader tells the rest, and a sum over all coordinators counts nothing twice.
+    """Yield all metrics. `events` has the event counts by level.
+
+    A follower reports only leadership and the term, so that a sum over all coordinators counts
+    nothing twice.
     """
-    decides = "1 if this coordinator decides now, else 0."
+    decides = "1 if this coordinator is the leader, else 0."
     yield _gauge("hvlab_coordinator_leads", decides, picture.leads)
-    yield _gauge("hvlab_term", "The term of the coordinator that leads.", picture.status["term"])
+    yield _gauge("hvlab_term", "Term of the current leader.", picture.status["term"])
     if picture.status["followers"]:
         return
     yield from _of_quorum(picture)
@@ -40,7 +42,7 @@ def families(picture: Picture, events: Mapping[str, int]) -> Iterator[Metric]:
     yield from _under_way([one for one in picture.attempts if "since_s" in one])
     yield _counter(
         "hvlab_events",
-        "Events of the log since this coordinator was first asked for metrics.",
+        "Events logged since the first scrape of this coordinator.",
         ("level",),
         (([level], events.get(level, 0)) for level in LEVELS),
     )
@@ -48,34 +50,46 @@ def families(picture: Picture, events: Mapping[str, int]) -> Iterator[Metric]:
 
 def _of_quorum(picture: Picture) -> Iterator[Metric]:
     votes, view = picture.quorum, picture.view
-    yield _gauge("hvlab_quorum", "1 while enough votes are there, else 0.", votes["has_quorum"])
-    yield _gauge("hvlab_votes", "All votes of the cluster.", votes["votes"])
-    yield _gauge("hvlab_votes_present", "The votes that are there.", votes["present"])
-    yield _gauge("hvlab_votes_needed", "The votes that make a quorum.", votes["needed"])
-    yield _gauge("hvlab_view", "The number of the newest view.", view["number"] if view else 0)
+    yield _gauge("hvlab_quorum", "1 if the cluster has quorum, else 0.", votes["has_quorum"])
+    yield _gauge("hvlab_votes", "Total votes in the cluster.", votes["votes"])
+    yield _gauge("hvlab_votes_present", "Votes currently present.", votes["present"])
+    yield _gauge("hvlab_votes_needed", "Votes needed for quorum.", votes["needed"])
+    yield _gauge(
+        "hvlab_view", "Number of the latest membership view.", view["number"] if view else 0
+    )
 
 
 def _of_nodes(nodes: Sequence[Data]) -> Iterator[Metric]:
     states = Counter(node["state"] for node in nodes)
     yield _gauges(
         "hvlab_nodes",
-        "Nodes by their state.",
+        "Number of nodes by state.",
         ("state",),
         (([state.value], states[state.value]) for state in NodeState),
     )
     heard = [node for node in nodes if node["silent_s"] is not None]
     for name, meaning, key, of in (
-        ("hvlab_node_memory_bytes", "Memory that a node has for VMs.", "memory_bytes", nodes),
-        ("hvlab_node_memory_free_bytes", "Memory free for VMs.", "memory_free_bytes", nodes),
-        ("hvlab_node_lease_seconds", "How long a node may run guests yet.", "lease_s", heard),
-        ("hvlab_node_silent_seconds", "Since a connected node last reported.", "silent_s", heard),
+        ("hvlab_node_memory_bytes", "Total node memory for VMs.", "memory_bytes", nodes),
+        (
+            "hvlab_node_memory_free_bytes",
+            "Node memory available for VMs.",
+            "memory_free_bytes",
+            nodes,
+        ),
+        ("hvlab_node_lease_seconds", "Time left on the node's lease.", "lease_s", heard),
+        (
+            "hvlab_node_silent_seconds",
+            "Time since a connected node last reported.",
+            "silent_s",
+            heard,
+        ),
     ):
         yield _gauges(name, meaning, ("node",), (([node["name"]], node[key]) for node in of))
     routes = Counter((route["network"], route["up"]) for node in nodes for route in node["routes"])
     networks = sorted({network for network, _ in routes})
     yield _gauges(
         "hvlab_heartbeat_routes",
-        "From a node to another: whether heartbeats arrive.",
+        "Number of node-to-node heartbeat routes by network and state.",
         ("network", "state"),
         (
             ([network, state], routes[network, up])
@@ -87,23 +101,25 @@ def _of_nodes(nodes: Sequence[Data]) -> Iterator[Metric]:
 
 def _of_vms(vms: Sequence[Data]) -> Iterator[Metric]:
     counted = Counter((vm["node"] or "", vm["state"]) for vm in vms)
-    yield _gauges("hvlab_vms", "VMs by node and state.", ("node", "state"), counted.items())
+    yield _gauges(
+        "hvlab_vms", "Number of VMs by node and state.", ("node", "state"), counted.items()
+    )
     yield _gauges(
         "hvlab_vm_dirty_bytes_per_second",
-        "How much memory the guest writes.",
+        "Rate at which the guest dirties memory.",
         ("vm",),
         (([vm["name"]], vm["dirty_bytes_per_s"]) for vm in vms),
     )
     yield _gauges(
         "hvlab_vm_running",
-        "1 while the guest runs on this node, 0 while it stands still.",
+        "1 if the guest is running on this node, 0 if it is paused or off.",
         ("vm", "node"),
         (([vm["name"], vm["node"] or ""], vm["running"]) for vm in vms),
     )
-    # For a moment after a migration nobody has told them yet: 0 would be a guest that begins anew.
+    # Steps are unreported for a moment after a migration; 0 would look like a counter reset.
     yield _counter(
         "hvlab_vm_steps",
-        "Steps of the guest; of a service, requests that it has answered.",
+        "Workload steps completed by the guest; for a service, requests answered.",
         ("vm",),
         (([vm["name"]], vm["steps"]) for vm in vms if vm["steps"]),
     )
@@ -117,8 +133,8 @@ def _of_volumes(volumes: Sequence[Data]) -> Iterator[Metric]:
         (([one["name"], one["owner"]], 1) for one in volumes if one["owner"] is not None),
     )
     for name, meaning, key in (
-        ("hvlab_volume_size_bytes", "The size of a shared volume.", "size_bytes"),
-        ("hvlab_volume_free_bytes", "What is free on a shared volume.", "free_bytes"),
+        ("hvlab_volume_size_bytes", "Size of the shared volume.", "size_bytes"),
+        ("hvlab_volume_free_bytes", "Free space on the shared volume.", "free_bytes"),
     ):
         told = (([one["name"]], one[key]) for one in volumes if one[key] is not None)
         yield _gauges(name, meaning, ("volume",), told)
@@ -128,34 +144,34 @@ def _of_migrations(attempts: Sequence[Data]) -> Iterator[Metric]:
     outcomes = Counter(one["outcome"] for one in attempts)
     yield _counter(
         "hvlab_migrations",
-        "Live migrations that have ended.",
+        "Finished live migrations by outcome.",
         ("outcome",),
         (([outcome.value], outcomes[outcome.value]) for outcome in Outcome),
     )
     wire_bytes = sum(one["wire_bytes"] for one in attempts)
     yield _counter(
         "hvlab_migration_wire_bytes",
-        "What rounds of migrations have sent over networks.",
+        "Bytes sent over the network by migration rounds.",
         (),
         [((), wire_bytes)],
     )
     done = [one for one in attempts if one["outcome"] == Outcome.COMPLETED.value]
     yield _histogram(
         "hvlab_migration_seconds",
-        "Completed migrations, from the request to the end.",
+        "Duration of completed migrations, from request to end.",
         TOTAL_S,
         [one["total_s"] for one in done if one["total_s"] is not None],
     )
     yield _histogram(
         "hvlab_migration_blackout_seconds",
-        "How long their guests stood still, of those completed.",
+        "Guest downtime of completed migrations.",
         BLACKOUT_S,
         [one["blackout_s"] for one in done if one["blackout_s"] is not None],
     )
 
 
 def _under_way(attempts: Sequence[Data]) -> Iterator[Metric]:
-    """What is seen of a migration while it lasts."""
+    """Yield the metrics of migrations in progress."""
     sent = [(one, float(one["pages_sent"] * PAGE_BYTES)) for one in attempts]
     labels = ("vm", "source", "target")
 
@@ -164,13 +180,13 @@ def _under_way(attempts: Sequence[Data]) -> Iterator[Metric]:
 
     yield _gauges(
         "hvlab_migration_sent_bytes",
-        "Memory that a migration under way has sent so far.",
+        "Memory sent so far by a migration in progress.",
         labels,
         told(sent),
     )
     yield _gauges(
         "hvlab_migration_sent_bytes_per_second",
-        "What it has sent per second since it began.",
+        "Average send rate of a migration in progress.",
         labels,
         told((one, n / one["since_s"]) for one, n in sent if one["since_s"] > 0),
     )
@@ -188,7 +204,7 @@ def _gauges(name: str, meaning: str, labels: Sequence[str], samples: Samples) ->
 
 
 def _counter(name: str, meaning: str, labels: Sequence[str], samples: Samples) -> Metric:
-    """Told as `name` with `_total` behind it."""
+    """Build a counter, which is exposed as `name` plus `_total`."""
     family = CounterMetricFamily(name, meaning, labels=labels)
     for values, value in samples:
         family.add_metric(values, float(value))
@@ -196,7 +212,7 @@ def _counter(name: str, meaning: str, labels: Sequence[str], samples: Samples) -
 
 
 def _histogram(name: str, meaning: str, bounds: Sequence[float], values: Sequence[float]) -> Metric:
-    """A value that is exactly a bound belongs below it."""
+    """Build a histogram with inclusive upper bounds."""
     found = Counter(bisect_left(bounds, value) for value in values)
     below = accumulate(found[number] for number in range(len(bounds) + 1))
     ends = (*map(str, bounds), "+Inf")

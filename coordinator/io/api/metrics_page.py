@@ -1,4 +1,4 @@
-"""`/metrics`: what Prometheus asks for every few seconds."""
+"""The `/metrics` endpoint for Prometheus."""
 
 import asyncio
 from collections import Counter
@@ -14,16 +14,16 @@ from coordinator.io.api.metrics import families
 
 
 class MetricsPage(Collector):
-    """Made when it is asked for; what the log has grown by since is read from the store first."""
+    """Computes the metrics on each scrape, after counting the events logged since the last one."""
 
     def __init__(self, feed: Feed) -> None:
         self._feed = feed
         self._events = Counter[str]()
         self._counted: int | None = None
-        """The index of the last event that was counted; None before anybody has asked."""
+        """The index of the last counted event, or None before the first scrape."""
 
         self._one_by_one = asyncio.Lock()
-        # What is saved on a network of the lab is not worth the time of the loop.
+        # On a lab network, compression would cost more event loop time than it is worth.
         self._exposed = make_aiohttp_handler(self, disable_compression=True)
 
     async def answer(self, request: web.Request) -> web.StreamResponse:

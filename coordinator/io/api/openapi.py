@@ -1,4 +1,4 @@
-"""The OpenAPI document, made from the table of routes and the models: it cannot lag behind them."""
+"""The OpenAPI document, generated from the route table and the models."""
 
 import re
 from collections.abc import Collection
@@ -26,38 +26,39 @@ CHANGES = (
 )
 
 MEANINGS = {
-    HTTPStatus.OK: "It is so, or done",
-    HTTPStatus.CREATED: "It is there",
-    HTTPStatus.ACCEPTED: "It is decided and written; it takes effect from now on",
-    HTTPStatus.FORBIDDEN: "Not from there: a foreign host name or origin",
-    HTTPStatus.NOT_FOUND: "There is none of that name",
-    HTTPStatus.CONFLICT: "The rules refuse it as things are now; nothing was done",
+    HTTPStatus.OK: "Success",
+    HTTPStatus.CREATED: "Created",
+    HTTPStatus.ACCEPTED: "Accepted and stored; the change takes effect asynchronously",
+    HTTPStatus.FORBIDDEN: "The Host or Origin header is not allowed",
+    HTTPStatus.NOT_FOUND: "Not found",
+    HTTPStatus.CONFLICT: "Not allowed in the current state; nothing was changed",
     HTTPStatus.REQUEST_ENTITY_TOO_LARGE: "The body is too large",
     HTTPStatus.UNSUPPORTED_MEDIA_TYPE: "The body is not application/json",
-    HTTPStatus.MISDIRECTED_REQUEST: "Another coordinator leads: ask that one; nothing was done",
-    HTTPStatus.UNPROCESSABLE_ENTITY: "The request is off; the sentence names the field",
-    HTTPStatus.SERVICE_UNAVAILABLE: "Nothing can be decided now; nothing was done",
-    HTTPStatus.GATEWAY_TIMEOUT: "It may or may not have been done: look before you ask again",
+    HTTPStatus.MISDIRECTED_REQUEST: "Not the leader: retry on the leader; nothing was changed",
+    HTTPStatus.UNPROCESSABLE_ENTITY: "Invalid request; the message names the field",
+    HTTPStatus.SERVICE_UNAVAILABLE: "Temporarily unavailable; nothing was changed",
+    HTTPStatus.GATEWAY_TIMEOUT: "The outcome is unknown: check the state before you retry",
 }
 
 ABOUT = (
-    "What a person or a script can see of the cluster and do to it. An error's body is"
-    ' {"error": {"code", "message"}}, where the code is stable and the message a sentence for'
-    " people. Fields may be added to answers; none is renamed. Sizes are in bytes, times in"
-    " seconds, `at` and `..._at` in seconds since 1970. Every path is about the first cluster;"
-    " /clusters/{name} in front of it, as in /api/v1/clusters/C2/nodes, makes it that one's."
+    'Inspect and operate the cluster. Errors have the body {"error": {"code", "message"}}, '
+    "where the code is stable and the message is for people. Responses may gain fields, but no "
+    "field is renamed. Sizes are in bytes, durations in seconds, and `at` and `..._at` in "
+    "seconds since 1970. Paths address the first cluster; prefix them with /clusters/{name} for "
+    "another, as in /api/v1/clusters/C2/nodes."
 )
 
 FEED = (
-    "Server-sent events: `event` (a line of the log, its index as id), `progress` (an attempt with"
-    " its live state, at most 10 a second), `state` (the status, when it has changed) and `gap`"
-    " (the stream ends here: come back after `after`). Last-Event-ID, or `after`, resumes without a"
-    " loss, however long ago. Slow readers are told the newest progress and status only."
+    "Server-sent events: `event` (an event log entry, with its index as the id), `progress` (an "
+    "attempt with its live state, at most 10 per second), `state` (the status, when it changes) "
+    "and `gap` (the stream ends; reconnect with the given `after`). Last-Event-ID or `after` "
+    "resumes from any earlier event without loss. Slow readers get only the latest progress and "
+    "status."
 )
 
 
 def document(routes: Collection[Route]) -> dict[str, Any]:
-    """OpenAPI 3.1."""
+    """Build the OpenAPI 3.1 document."""
     paths: dict[str, dict[str, Any]] = {}
     for route in routes:
         paths.setdefault(BASE + route.path, {})[route.method.lower()] = _operation(route)
@@ -92,12 +93,12 @@ def _operation(route: Route) -> dict[str, Any]:
 def _feed() -> dict[str, Any]:
     return {
         "operationId": "events",
-        "summary": "Follow what happens",
+        "summary": "Stream events, progress and status",
         "description": FEED,
         "parameters": _in_query(FeedQuery),
         "responses": {
             "200": {
-                "description": "The stream",
+                "description": "The event stream",
                 "content": {EVENT_STREAM: {"schema": {"type": "string"}}},
             },
             **{str(int(s)): _answer(s, _schema_of(Error)) for s in ALWAYS_POSSIBLE},

@@ -1,4 +1,7 @@
-"""What the HTTP API is made of: a route says all that its handler and its documentation need."""
+"""Routes, calls and replies.
+
+A `Route` holds everything that the server and the OpenAPI document need.
+"""
 
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
@@ -15,7 +18,7 @@ EVENT_STREAM = "text/event-stream"
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """One request, already checked: names from the path, the body and the query as values."""
+    """A validated request: path parameters, parsed body and parsed query."""
 
     names: Mapping[str, str]
     body: Any = None
@@ -33,7 +36,10 @@ Handle = Callable[[Call], Awaitable[Reply]]
 
 @dataclass(frozen=True, slots=True)
 class Route:
-    """`answers` is the type of the answer with `status`; every error is an `Error`."""
+    """One API operation.
+
+    `response_type` is the body sent with `status`; every error is an `Error`.
+    """
 
     method: str
     path: str
@@ -58,7 +64,7 @@ def error(status: int, code: str, message: str) -> Reply:
 
 
 def reply_to(response: Response, status: int) -> Reply:
-    """HTTP's words for what the core answered."""
+    """Convert the core's response to an HTTP reply, with `status` on success."""
     match response:
         case Accepted(body):
             return Reply(status, body)

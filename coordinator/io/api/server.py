@@ -1,8 +1,8 @@
-"""The HTTP server: routes from the table, checked requests, JSON for every answer and every error.
+"""The HTTP server: routing, request validation, and JSON responses and errors.
 
-Whoever reaches the port may operate the cluster, and a browser reaches it on behalf of any page
-that it shows. So a request must name this server by an address or an allowed name (against DNS
-rebinding), must not come from a page of another origin, and carries JSON or nothing.
+Anyone who can reach the port can operate the cluster, and a browser can reach it on behalf of any
+page. So a request must address this server by IP address or by an allowed name (against DNS
+rebinding), must not come from another origin, and must have a JSON body or none.
 """
 
 import asyncio
@@ -42,7 +42,7 @@ Next = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
 class Refusal(Exception):
-    """The request is not let through to its handler."""
+    """The request is rejected before it reaches its handler."""
 
     def __init__(self, status: int, code: str, message: str) -> None:
         super().__init__(message)
@@ -50,7 +50,7 @@ class Refusal(Exception):
 
 
 Tables = Callable[[str], tuple[Mapping[str, Route], Feed] | None]
-"""By the name of a cluster: its routes by theirs, and its feed; None if there is none."""
+"""Looks up a cluster's routes (by operation id) and event stream; None for an unknown cluster."""
 
 
 def application(
@@ -59,8 +59,10 @@ def application(
     allowed_names: Collection[str] = (),
     clusters: Tables = lambda name: None,
 ) -> web.Application:
-    """The server's routes; `allowed_names` are host names under which it may be addressed. Below
-    /clusters/NAME the same routes are those of that one of the `clusters`.
+    """Build the application.
+
+    `allowed_names` are the host names accepted in the Host header. Each route is also served under
+    /clusters/NAME for the cluster that `clusters` returns.
     """
     app = web.Application(client_max_size=BODY_BYTES_MAX, middlewares=[_answering(allowed_names)])
     for route in routes:
@@ -69,7 +71,7 @@ def application(
 
     @functools.cache
     def described() -> dict[str, Any]:
-        """Made for the first who asks: it takes longer than all else of a coordinator's start."""
+        """Build the document on first use, because it takes longer than the rest of startup."""
         return document(routes)
 
     async def openapi(request: web.Request) -> web.Response:
@@ -100,7 +102,7 @@ def application(
 async def _follow(request: web.Request, feed: Feed) -> web.StreamResponse:
     query = _checked(requests.FeedQuery, dict(request.query))
     if feed.full:
-        message = f"{SUBSCRIBERS_MAX} subscribers listen already: close one of them."
+        message = f"The limit of {SUBSCRIBERS_MAX} event subscribers is reached: close one of them."
         raise Refusal(HTTPStatus.SERVICE_UNAVAILABLE, "too-many-subscribers", message)
     return await feed.serve(request, query.after)
 
@@ -110,7 +112,7 @@ def _of_one(request: web.Request, clusters: Tables) -> tuple[Mapping[str, Route]
     _check_name(name)
     found = clusters(name)
     if found is None:
-        message = f"There is no cluster {name!r} here: /clusters lists those that there are."
+        message = f"There is no cluster {name!r} on this coordinator: /clusters lists its clusters."
         raise Refusal(HTTPStatus.NOT_FOUND, "unknown-cluster", message)
     return found
 
@@ -136,7 +138,7 @@ def _handler(route: Route) -> Callable[[web.Request], Awaitable[web.Response]]:
             raise Refusal(
                 HTTPStatus.UNPROCESSABLE_ENTITY,
                 "bad-request",
-                f"{route.path} takes no parameters: leave out what follows the question mark.",
+                f"{route.path} takes no query parameters: remove the query string.",
             )
         body = await _body(request, route)
         return _json(await route.handle(Call(dict(request.match_info), body, query)))
@@ -145,24 +147,26 @@ def _handler(route: Route) -> Callable[[web.Request], Awaitable[web.Response]]:
 
 
 def _check_name(name: str) -> None:
-    """What is named in a refusal, in records and in the log is bounded and can be read."""
+    """Reject names that are too long or unprintable, since they appear in errors, records and
+    logs.
+    """
     if len(name) > requests.NAME_CHARS_MAX or not name.isprintable():
         raise Refusal(
             HTTPStatus.NOT_FOUND,
             "not-found",
-            f"Nothing is called {name[: requests.NAME_CHARS_MAX]!r}: names have 1 to "
-            f"{requests.NAME_CHARS_MAX} characters, all of them printable.",
+            f"Invalid name {name[: requests.NAME_CHARS_MAX]!r}: names have 1 to "
+            f"{requests.NAME_CHARS_MAX} printable characters.",
         )
 
 
 async def _body(request: web.Request, route: Route) -> BaseModel:
-    """The body as its model; a route without one accepts an empty object, too."""
+    """Parse the body with the route's model. A route without one also accepts an empty object."""
     content = await request.read()
     if content and request.content_type != "application/json":
         raise Refusal(
             HTTPStatus.UNSUPPORTED_MEDIA_TYPE,
             "not-json",
-            f"The body is {request.content_type}: send application/json.",
+            f"Unsupported content type {request.content_type}: send application/json.",
         )
     model = route.body or requests.Body
     if not content and route.body_may_be_left_out:
@@ -182,7 +186,9 @@ def _checked(model: type[BaseModel], given: bytes | dict[str, str]) -> Any:
 
 
 def _answering(allowed_names: Collection[str]) -> Any:
-    """Every request is checked first, and every failure is answered as JSON."""
+    """Return the middleware that checks each request's sender and turns failures into JSON
+    errors.
+    """
     log = structlog.get_logger(part="api")
 
     @web.middleware
@@ -200,7 +206,7 @@ def _answering(allowed_names: Collection[str]) -> Any:
             response = _json(error(HTTPStatus.SERVICE_UNAVAILABLE, "store-failed", str(exc)))
         except Exception:
             log.exception("request-failed", method=request.method, path=request.path)
-            message = "The coordinator made a mistake: its log says which."
+            message = "Internal error. See the coordinator's log for details."
             response = _json(error(HTTPStatus.INTERNAL_SERVER_ERROR, "internal", message))
         if not response.prepared:
             response.headers.update(HEADERS)
@@ -216,19 +222,20 @@ def _check_sender(request: web.Request, allowed_names: Collection[str]) -> None:
         raise Refusal(
             HTTPStatus.FORBIDDEN,
             "foreign-host",
-            f"This server is not called {host[:100]!r}: address it by its IP address or localhost.",
+            f"Host {host[:100]!r} is not allowed: address this server by IP address or as "
+            "localhost.",
         )
     origin = request.headers.get(hdrs.ORIGIN)
     if origin is not None and origin.lower() != f"{request.scheme}://{host}".lower():
         raise Refusal(
             HTTPStatus.FORBIDDEN,
             "foreign-origin",
-            "Pages of another origin may not use this API: call it from a program.",
+            "Cross-origin requests are not allowed: call the API from a program.",
         )
 
 
 def _name_in(host: str) -> str:
-    """The host of a Host header: without its port, an IPv6 address without its brackets."""
+    """Return the host of a Host header, without the port or IPv6 brackets."""
     if host.startswith("["):
         return host[1:].partition("]")[0]
     return host.partition(":")[0].lower()
@@ -238,7 +245,7 @@ def _is_ours(name: str, allowed_names: Collection[str]) -> bool:
     if name == "localhost" or name in allowed_names:
         return True
     try:
-        ipaddress.ip_address(name)  # a page that rebinds a name can never send an address
+        ipaddress.ip_address(name)  # DNS rebinding cannot produce a literal address
     except ValueError:
         return False
     return True
@@ -248,13 +255,13 @@ def _of_http(request: web.Request, exc: web.HTTPException) -> Reply:
     match exc:
         case web.HTTPMethodNotAllowed(allowed_methods=allowed):
             right = ", ".join(sorted(allowed))
-            message = f"{request.method} does not go here: {request.path} knows {right}."
+            message = f"Method {request.method} is not allowed: {request.path} supports {right}."
             return error(exc.status, "method-not-allowed", message)
         case web.HTTPNotFound():
-            message = f"There is nothing at {request.path}: /api/docs shows what there is."
+            message = f"Unknown path {request.path}: /api/docs lists the API's paths."
             return error(exc.status, "not-found", message)
         case web.HTTPRequestEntityTooLarge():
-            message = f"The body is larger than {BODY_BYTES_MAX} bytes: send less."
+            message = f"The body exceeds the limit of {BODY_BYTES_MAX} bytes."
             return error(exc.status, "too-large", message)
         case _:
             return error(exc.status, "bad-request", f"{exc.reason}.")

@@ -1,4 +1,4 @@
-"""What is wrong with a request, in one sentence: which field, and what would be right."""
+"""One-sentence messages for invalid requests, naming the field and the expected value."""
 
 from typing import Any, get_args
 
@@ -9,36 +9,39 @@ from coordinator.io.api.schemas.requests import NAME_CHARS_MAX
 
 
 def sentence_of(error: ValidationError, model: type[BaseModel]) -> str:
-    """The first mistake."""
+    """Describe the first validation error."""
     first = error.errors(include_url=False)[0]
     where, kind = first["loc"], first["type"]
     if kind == "json_invalid":
-        return f"The body is not JSON: {first['ctx']['error']}."
+        return f"The body is not valid JSON: {first['ctx']['error']}."
     if not where:
         return f"The body must be a JSON object with {_known(model)}."
     if issubclass(model, RootModel):
         return (
-            f"The value of {_shown(str(where[0]))} is wrong ({_lower(first['msg'])}): it is a"
-            " whole number or a text."
+            f"Invalid value for {_shown(str(where[0]))} ({_lower(first['msg'])}): expected an "
+            "integer or a string."
         )
     names, inner, field = _found(model, where)
     name = ".".join(names)
     if kind == "extra_forbidden":
-        return f"There is no field {_shown(str(where[len(names)]))} here: there is {_known(inner)}."
-    right = (field and field.description) or "as the API's documentation says"
+        return f"Unknown field {_shown(str(where[len(names)]))}: expected {_known(inner)}."
+    right = (field and field.description) or "a value as described in /api/docs"
     if kind == "missing":
-        return f"The field {name!r} is missing: it is {right}."
+        return f"Missing field {name!r}: expected {right}."
     if kind == "value_error":
-        return f"The field {name!r} is wrong: {first['ctx']['error']}; it is {right}."
+        return f"Invalid field {name!r}: {first['ctx']['error']}; the field takes {right}."
     at = where[len(names)] if len(where) > len(names) else None
-    item = f", item {at}," if isinstance(at, int) else ""
-    return f"The field {name!r}{item} is wrong ({_lower(first['msg'])}): it is {right}."
+    item = f", item {at}" if isinstance(at, int) else ""
+    return f"Invalid field {name!r}{item} ({_lower(first['msg'])}): expected {right}."
 
 
 def _found(
     model: type[BaseModel], where: tuple[int | str, ...]
 ) -> tuple[list[str], type[BaseModel], FieldInfo | None]:
-    """How far the place of a mistake leads through known fields, and into which model."""
+    """Follow an error location through known fields.
+
+    Return their names, the innermost model and the last field.
+    """
     names: list[str] = []
     field = None
     for step in where:
@@ -63,7 +66,7 @@ def _known(model: type[BaseModel]) -> str:
     if issubclass(model, RootModel):
         return "at least one name and its value"
     names = list(model.model_fields)
-    return "no field at all" if not names else ", ".join(names)
+    return "no fields" if not names else ", ".join(names)
 
 
 def _lower(words: Any) -> str:

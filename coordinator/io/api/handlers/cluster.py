@@ -1,4 +1,4 @@
-"""The cluster itself: how it is formed, who votes, its nodes, networks and properties."""
+"""Routes and handlers for the cluster, its properties, quorum, nodes and networks."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -34,8 +34,6 @@ ABSENT, REFUSED = HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT
 
 
 class ClusterOperations:
-    """Handlers that know the core and no HTTP."""
-
     def __init__(self, asker: Asker, timing: Timing) -> None:
         self._asker = asker
         self._timing = timing
@@ -50,7 +48,7 @@ class ClusterOperations:
     async def cluster(self, call: Call) -> Reply:
         found = from_status.cluster(self._asker.picture)
         if found is None:
-            return self._asker.missing("no-cluster", "No cluster is formed here yet: form one.")
+            return self._asker.missing("no-cluster", "There is no cluster yet: form one first.")
         return Reply(OK, found)
 
     async def form(self, call: Call) -> Reply:
@@ -81,7 +79,7 @@ class ClusterOperations:
             Reply(reply.status, from_status.status(self._asker.picture)) if done(reply) else reply
         )
 
-    # ---- properties
+    # ---- Properties
 
     async def properties(self, call: Call) -> Reply:
         return Reply(OK, self._asker.picture.properties)
@@ -91,7 +89,7 @@ class ClusterOperations:
         reply = await self._asker.ask(SetProperties(tuple(body.root.items())), OK)
         return Reply(OK, self._asker.picture.properties) if done(reply) else reply
 
-    # ---- quorum
+    # ---- Quorum
 
     async def quorum(self, call: Call) -> Reply:
         return Reply(OK, self._asker.picture.quorum)
@@ -111,7 +109,7 @@ class ClusterOperations:
         reply = await self._asker.ask(request, OK)
         return Reply(OK, self._asker.picture.quorum) if done(reply) else reply
 
-    # ---- nodes
+    # ---- Nodes
 
     async def nodes(self, call: Call) -> Reply:
         return Reply(OK, self._asker.picture.nodes)
@@ -151,7 +149,7 @@ class ClusterOperations:
         reply = await self._asker.ask(EvictNode(node), OK)
         return Reply(OK, {"node": node}) if done(reply) else reply
 
-    # ---- networks
+    # ---- Networks
 
     async def networks(self, call: Call) -> Reply:
         return Reply(OK, self._asker.picture.networks)
@@ -203,12 +201,12 @@ def cluster_routes(do: ClusterOperations) -> tuple[Route, ...]:
 
 def _of_the_cluster(do: ClusterOperations) -> tuple[Route, ...]:
     return (
-        Route("GET", "/status", "status", "The cluster at a glance", responses.Status, do.status),
+        Route("GET", "/status", "status", "Get the cluster status", responses.Status, do.status),
         Route(
             "GET",
             "/cluster",
             "cluster",
-            "The cluster, and how its nodes were validated",
+            "Get the cluster and its nodes' validation results",
             Cluster,
             do.cluster,
             refusals=(ABSENT,),
@@ -217,7 +215,7 @@ def _of_the_cluster(do: ClusterOperations) -> tuple[Route, ...]:
             "POST",
             "/cluster",
             "formCluster",
-            "Form a cluster; answered when its view holds",
+            "Form a cluster; returns when its first view is committed",
             responses.Status,
             do.form,
             CREATED,
@@ -228,7 +226,7 @@ def _of_the_cluster(do: ClusterOperations) -> tuple[Route, ...]:
             "DELETE",
             "/cluster",
             "removeCluster",
-            "Let its nodes belong to none again",
+            "Remove the cluster and release its nodes",
             ClusterNamed,
             do.remove,
             refusals=(REFUSED,),
@@ -237,7 +235,7 @@ def _of_the_cluster(do: ClusterOperations) -> tuple[Route, ...]:
             "GET",
             "/cluster/properties",
             "properties",
-            "Properties with ranges and defaults",
+            "List cluster properties with ranges and defaults",
             list[responses.Property],
             do.properties,
         ),
@@ -245,7 +243,7 @@ def _of_the_cluster(do: ClusterOperations) -> tuple[Route, ...]:
             "PATCH",
             "/cluster/properties",
             "setProperties",
-            "Set one or several: all or none",
+            "Set cluster properties atomically",
             list[responses.Property],
             do.set_properties,
             body=requests.PropertiesBody,
@@ -260,7 +258,7 @@ def _of_quorum(do: ClusterOperations) -> tuple[Route, ...]:
             "GET",
             "/quorum",
             "quorum",
-            "Every voter, the sum, and what may fail yet",
+            "Get the voters, vote counts and failure tolerance",
             responses.QuorumInFull,
             do.quorum,
         ),
@@ -268,7 +266,7 @@ def _of_quorum(do: ClusterOperations) -> tuple[Route, ...]:
             "PUT",
             "/quorum",
             "setQuorum",
-            "Change mode and witness while the cluster runs",
+            "Change the quorum mode and witness online",
             responses.QuorumInFull,
             do.set_quorum,
             body=requests.QuorumBody,
@@ -278,7 +276,7 @@ def _of_quorum(do: ClusterOperations) -> tuple[Route, ...]:
             "POST",
             "/quorum/force",
             "forceQuorum",
-            "Run on these nodes without a quorum",
+            "Force the cluster to run on the given nodes without quorum",
             responses.QuorumInFull,
             do.force,
             body=requests.ForceBody,
@@ -289,12 +287,12 @@ def _of_quorum(do: ClusterOperations) -> tuple[Route, ...]:
 
 def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
     return (
-        Route("GET", "/nodes", "nodes", "All nodes", list[responses.Node], do.nodes),
+        Route("GET", "/nodes", "nodes", "List nodes", list[responses.Node], do.nodes),
         Route(
             "POST",
             "/nodes",
             "joinNode",
-            "Let a node join; answered when its view holds",
+            "Add a node; returns when the new view is committed",
             responses.Status,
             do.join,
             CREATED,
@@ -305,7 +303,7 @@ def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
             "GET",
             "/nodes/{node}",
             "node",
-            "One node",
+            "Get a node",
             responses.Node,
             do.node,
             refusals=(ABSENT,),
@@ -314,7 +312,7 @@ def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
             "PATCH",
             "/nodes/{node}",
             "weighNode",
-            "Take a node's vote, or give it back",
+            "Remove or restore a node's vote",
             responses.QuorumInFull,
             do.weigh,
             body=requests.WeightBody,
@@ -324,7 +322,7 @@ def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
             "PUT",
             "/nodes/{node}/migration-rate",
             "limitNode",
-            "How fast its migrations may be",
+            "Set a node's migration rate limit",
             responses.Node,
             do.limit,
             body=requests.LimitBody,
@@ -334,7 +332,7 @@ def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
             "DELETE",
             "/nodes/{node}",
             "evictNode",
-            "Remove a node and its vote for good",
+            "Evict a node and remove its vote",
             responses.NodeNamed,
             do.evict,
             refusals=(ABSENT, REFUSED),
@@ -343,7 +341,7 @@ def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
             "POST",
             "/nodes/{node}/pause",
             "pauseNode",
-            "Pause a node; `drain` moves its VMs",
+            "Pause a node; `drain` also migrates its VMs away",
             responses.NodeNamed,
             do.pause,
             ACCEPTED,
@@ -354,7 +352,7 @@ def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
             "POST",
             "/nodes/{node}/resume",
             "resumeNode",
-            "Let a paused node accept groups",
+            "Resume a paused node",
             responses.NodeNamed,
             do.resume,
             ACCEPTED,
@@ -364,7 +362,7 @@ def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
             "POST",
             "/nodes/{node}/stop",
             "stopNode",
-            "Stop its cluster service; groups move",
+            "Stop a node's cluster service and move its groups",
             responses.NodeNamed,
             do.stop,
             ACCEPTED,
@@ -374,7 +372,7 @@ def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
             "POST",
             "/nodes/{node}/start",
             "startNode",
-            "Start it again: it joins when it can",
+            "Start a node's cluster service so that it can rejoin",
             responses.NodeNamed,
             do.start,
             ACCEPTED,
@@ -385,12 +383,14 @@ def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
 
 def _of_networks(do: ClusterOperations) -> tuple[Route, ...]:
     return (
-        Route("GET", "/networks", "networks", "All networks", list[responses.Network], do.networks),
+        Route(
+            "GET", "/networks", "networks", "List networks", list[responses.Network], do.networks
+        ),
         Route(
             "GET",
             "/networks/{network}",
             "network",
-            "One network",
+            "Get a network",
             responses.Network,
             do.network,
             refusals=(ABSENT,),
@@ -399,7 +399,7 @@ def _of_networks(do: ClusterOperations) -> tuple[Route, ...]:
             "PATCH",
             "/networks/{network}",
             "setNetwork",
-            "Change role, metric or limit",
+            "Change a network's role, metric or rate limit",
             responses.Network,
             do.set_network,
             body=requests.NetworkBody,
@@ -409,7 +409,7 @@ def _of_networks(do: ClusterOperations) -> tuple[Route, ...]:
             "GET",
             "/migration-networks",
             "migrationNetworks",
-            "What migrations try, in order",
+            "Get the migration networks in order of preference",
             responses.MigrationNetworks,
             do.migration_networks,
         ),
@@ -417,7 +417,7 @@ def _of_networks(do: ClusterOperations) -> tuple[Route, ...]:
             "PUT",
             "/migration-networks",
             "setMigrationNetworks",
-            "Their order, and exclusions",
+            "Set the order and exclusions of migration networks",
             responses.MigrationNetworks,
             do.set_migration_networks,
             body=requests.MigrationNetworksBody,

@@ -1,4 +1,4 @@
-"""What can be asked over HTTP before anything is moved."""
+"""Routes and handlers that predict migrations and drains."""
 
 from http import HTTPStatus
 
@@ -33,7 +33,7 @@ def forecast_routes(do: ForecastOperations) -> tuple[Route, ...]:
             "POST",
             "/vms/{vm}/estimate",
             "estimateVm",
-            "Foretell a migration of a running VM",
+            "Predict the migration of a running VM",
             forecast.Estimate,
             do.vm,
             body=EstimateBody,
@@ -43,7 +43,7 @@ def forecast_routes(do: ForecastOperations) -> tuple[Route, ...]:
             "POST",
             "/nodes/{node}/estimate",
             "estimateDrain",
-            "Foretell a drain of a node",
+            "Predict the drain of a node",
             forecast.DrainEstimate,
             do.drain,
             refusals=refusals,

@@ -1,4 +1,4 @@
-"""Groups and their resources: what a VM looks like to the cluster."""
+"""Routes and handlers for groups and their resources."""
 
 from http import HTTPStatus
 from typing import Any
@@ -22,8 +22,6 @@ ABSENT, REFUSED = HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT
 
 
 class GroupOperations:
-    """Handlers that know the core and no HTTP."""
-
     def __init__(self, asker: Asker) -> None:
         self._asker = asker
 
@@ -91,7 +89,7 @@ def _vm(call: Call) -> VmName:
 
 
 def _pairs(body: requests.SettingsBody) -> tuple[tuple[str, Any], ...]:
-    """Lists become tuples, since what is asked of the core never changes."""
+    """Return the settings as pairs. Lists become tuples, because core requests are immutable."""
     return tuple(
         (name, tuple(value) if isinstance(value, list) else value)
         for name, value in body.settings.items()
@@ -100,12 +98,12 @@ def _pairs(body: requests.SettingsBody) -> tuple[tuple[str, Any], ...]:
 
 def group_routes(do: GroupOperations) -> tuple[Route, ...]:
     return (
-        Route("GET", "/groups", "groups", "All groups", list[responses.Group], do.groups),
+        Route("GET", "/groups", "groups", "List groups", list[responses.Group], do.groups),
         Route(
             "GET",
             "/groups/{group}",
             "group",
-            "One group",
+            "Get a group",
             responses.Group,
             do.group,
             refusals=(ABSENT,),
@@ -114,7 +112,7 @@ def group_routes(do: GroupOperations) -> tuple[Route, ...]:
             "PATCH",
             "/groups/{group}",
             "setGroup",
-            "Change settings: all or none",
+            "Change a group's settings atomically",
             responses.Group,
             do.set_group,
             body=requests.SettingsBody,
@@ -124,7 +122,7 @@ def group_routes(do: GroupOperations) -> tuple[Route, ...]:
             "POST",
             "/groups/{group}/move",
             "moveGroup",
-            "Take it offline, and online elsewhere",
+            "Take a group offline and bring it online on another node",
             responses.Moved,
             do.move,
             ACCEPTED,
@@ -135,7 +133,7 @@ def group_routes(do: GroupOperations) -> tuple[Route, ...]:
             "POST",
             "/groups/{group}/start",
             "startGroup",
-            "Bring it online",
+            "Bring a group online",
             responses.Group,
             do.start,
             ACCEPTED,
@@ -145,7 +143,7 @@ def group_routes(do: GroupOperations) -> tuple[Route, ...]:
             "POST",
             "/groups/{group}/stop",
             "stopGroup",
-            "Take it offline",
+            "Take a group offline",
             responses.Group,
             do.stop,
             ACCEPTED,
@@ -155,7 +153,7 @@ def group_routes(do: GroupOperations) -> tuple[Route, ...]:
             "GET",
             "/resources",
             "resources",
-            "All resources",
+            "List resources",
             list[responses.Resource],
             do.resources,
         ),
@@ -163,7 +161,7 @@ def group_routes(do: GroupOperations) -> tuple[Route, ...]:
             "GET",
             "/resources/{resource}",
             "resource",
-            "One resource",
+            "Get a resource",
             responses.Resource,
             do.resource,
             refusals=(ABSENT,),
@@ -172,7 +170,7 @@ def group_routes(do: GroupOperations) -> tuple[Route, ...]:
             "PATCH",
             "/resources/{resource}",
             "setResource",
-            "Change settings: all or none",
+            "Change a resource's settings atomically",
             responses.Resource,
             do.set_resource,
             body=requests.SettingsBody,
@@ -182,7 +180,7 @@ def group_routes(do: GroupOperations) -> tuple[Route, ...]:
             "POST",
             "/resources/{resource}/fail",
             "failResource",
-            "Let it fail once, as a test",
+            "Simulate a failure of a resource",
             responses.Resource,
             do.fail,
             ACCEPTED,

@@ -1,4 +1,6 @@
-"""How nodes are set up, over HTTP: also those that belong to no cluster yet."""
+"""Routes and handlers for the installation settings of nodes, including nodes outside any
+cluster.
+"""
 
 from http import HTTPStatus
 
@@ -18,26 +20,28 @@ WAYS = ", ".join(way.value for way in Management)
 
 class InstallationBody(Body):
     failover_clustering: bool | None = Field(
-        None, description="true installs the Failover Clustering feature, false removes it"
+        None, description="true to install the Failover Clustering feature, or false to remove it"
     )
     remote_management: dict[Management, bool] = Field(
-        {}, description=f"ways ({WAYS}), each with true for on or false for off"
+        {}, description=f"a map from management methods ({WAYS}) to true (on) or false (off)"
     )
 
 
 class Installation(Answered):
     node: str
-    member: bool = Field(description="whether it belongs to the cluster")
+    member: bool = Field(description="the node belongs to the cluster")
     edition: str = Field(description=", ".join(edition.value for edition in Edition))
-    failover_clustering: bool = Field(description="whether a cluster can take it")
-    remote_management: dict[str, bool] = Field(description=f"by the ways that there are: {WAYS}")
-    addresses: dict[str, str] = Field(description="of its network adapters, by network")
-    services: dict[str, str] = Field(description="what it listens for, and on which port")
+    failover_clustering: bool = Field(description="the Failover Clustering feature is installed")
+    remote_management: dict[str, bool] = Field(
+        description=f"whether each method is enabled: {WAYS}"
+    )
+    addresses: dict[str, str] = Field(description="adapter addresses by network")
+    services: dict[str, str] = Field(
+        description="the services that the node listens for, with their ports"
+    )
 
 
 class InstallationOperations:
-    """Handlers that know the core and no HTTP."""
-
     def __init__(self, asker: Asker) -> None:
         self._asker = asker
 
@@ -50,7 +54,7 @@ class InstallationOperations:
     def _one(self, name: str) -> Reply:
         found = from_status.one(self._asker.picture.installations, "node", name)
         if found is None:
-            message = f"No node {name!r} is connected: start its agent, or check its name."
+            message = f"Node {name!r} is not connected: start its agent, or check the name."
             return self._asker.missing("unknown-node", message)
         return Reply(HTTPStatus.OK, found)
 
@@ -70,7 +74,7 @@ def installation_routes(do: InstallationOperations) -> tuple[Route, ...]:
             "GET",
             "/installations",
             "installations",
-            "How each connected node is set up",
+            "List the installation settings of connected nodes",
             list[Installation],
             do.all,
         ),
@@ -78,7 +82,7 @@ def installation_routes(do: InstallationOperations) -> tuple[Route, ...]:
             "GET",
             "/nodes/{node}/installation",
             "installation",
-            "How one node is set up",
+            "Get a node's installation settings",
             Installation,
             do.one,
             refusals=(HTTPStatus.NOT_FOUND,),
@@ -87,7 +91,7 @@ def installation_routes(do: InstallationOperations) -> tuple[Route, ...]:
             "PATCH",
             "/nodes/{node}/installation",
             "setInstallation",
-            "Set a node up otherwise",
+            "Change a node's installation settings",
             Installation,
             do.change,
             body=InstallationBody,

@@ -9,8 +9,6 @@ from coordinator.io.api.schemas import requests, responses
 
 
 class LogOperations:
-    """The handler that queries the event log."""
-
     def __init__(self, feed: Feed) -> None:
         self._feed = feed
 
@@ -29,7 +27,7 @@ def log_routes(do: LogOperations) -> tuple[Route, ...]:
             "GET",
             "/log",
             "log",
-            "Events, oldest first: the newest, or those behind `after`",
+            "List events, oldest first: the newest ones, or those that follow `after`",
             list[responses.LogEvent],
             do.log,
             query=requests.LogQuery,

@@ -1,4 +1,4 @@
-"""How pages are to travel, from the fields of a request to those of `Travel`."""
+"""Mapping of request fields to the fields of `MigrationOptions`."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -10,11 +10,11 @@ TRAVEL = {
     **{"delta": "delta_bytes", "checksum": "checked", "encrypt": "encrypted"},
     **{"rate": "rate_bytes_per_s", "downtime": "downtime_s"},
 }
-"""The fields of a request, and what they choose."""
+"""Option names by request field."""
 
 
 def choices(body: BaseModel) -> Iterator[tuple[str, Any]]:
-    """What was chosen; what was left out is the cluster's default."""
+    """Yield the options that the request sets. The others keep the cluster's defaults."""
     for field, name in TRAVEL.items():
         if (value := getattr(body, field, None)) is not None:
             yield name, value

@@ -18,8 +18,6 @@ ABSENT, REFUSED = HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT
 
 
 class MigrationOperations:
-    """Handlers that start, list and cancel live migrations."""
-
     def __init__(self, asker: Asker) -> None:
         self._asker = asker
 
@@ -35,7 +33,7 @@ class MigrationOperations:
         return reply if record is None else Reply(reply.status, {**reply.data, "record": record})
 
     def _refused(self, vm: str, reply: Reply) -> dict[str, Any] | None:
-        """The record that this refusal has left, if it came so far as to be an attempt."""
+        """Return the record of the refused attempt, or None if the request did not create one."""
         if reply.status < HTTPStatus.BAD_REQUEST or reply.status == HTTPStatus.GATEWAY_TIMEOUT:
             return None
         why = (vm, "refused", reply.data["error"]["message"])
@@ -78,7 +76,7 @@ def migration_routes(do: MigrationOperations) -> tuple[Route, ...]:
             "POST",
             "/vms/{vm}/migrate",
             "migrateVm",
-            "Begin a live migration of a running VM",
+            "Start a live migration of a running VM",
             responses.Asked,
             do.migrate,
             ACCEPTED,
@@ -89,7 +87,7 @@ def migration_routes(do: MigrationOperations) -> tuple[Route, ...]:
             "GET",
             "/attempts",
             "attempts",
-            "Attempts with their records, the newest first",
+            "List migration attempts, newest first",
             list[attempts.Attempt],
             do.attempts,
             query=requests.AttemptsQuery,
@@ -98,7 +96,7 @@ def migration_routes(do: MigrationOperations) -> tuple[Route, ...]:
             "GET",
             "/attempts/{attempt}",
             "attempt",
-            "One attempt",
+            "Get a migration attempt",
             attempts.Attempt,
             do.attempt,
             refusals=(ABSENT,),
@@ -107,7 +105,7 @@ def migration_routes(do: MigrationOperations) -> tuple[Route, ...]:
             "POST",
             "/attempts/{attempt}/cancel",
             "cancelAttempt",
-            "Cancel it if not decided",
+            "Cancel a migration that is not yet committed or aborted",
             responses.Asked,
             do.cancel,
             ACCEPTED,

@@ -1,4 +1,4 @@
-"""All clusters of one coordinator: which there are, and one more beside them."""
+"""Routes and handlers that list a coordinator's clusters and add another."""
 
 from collections.abc import Sequence
 from http import HTTPStatus
@@ -12,20 +12,18 @@ from coordinator.status.snapshot import Picture
 
 
 class House(Protocol):
-    """Where clusters are led side by side."""
+    """The manager of a coordinator's cluster slots."""
 
     def pictures(self) -> Sequence[Picture]:
-        """Of each cluster, and of each place where one could be."""
+        """Return a status snapshot of each slot, including empty ones."""
 
     async def form(self, call: Call) -> Reply:
-        """Form a cluster where there is none yet."""
+        """Form a cluster in an empty slot."""
 
 
 class ClustersOperations:
-    """Handlers that know no core and no HTTP."""
-
     def __init__(self, own: ClusterOperations, house: House | None) -> None:
-        """Without a `house` there is room for `own` alone."""
+        """Without `slots`, the coordinator serves only the cluster of `own`."""
         self._own = own
         self._house = house
 
@@ -46,7 +44,7 @@ def clusters_routes(do: ClustersOperations) -> tuple[Route, ...]:
             "GET",
             "/clusters",
             "clusters",
-            "All clusters of this coordinator",
+            "List this coordinator's clusters",
             list[Cluster],
             do.all,
         ),
@@ -54,7 +52,7 @@ def clusters_routes(do: ClustersOperations) -> tuple[Route, ...]:
             "POST",
             "/clusters",
             "addCluster",
-            "Form a cluster beside those that there are",
+            "Form an additional cluster",
             responses.Status,
             do.form,
             HTTPStatus.CREATED,

@@ -1,4 +1,4 @@
-"""The table of routes, from which both the server and the documentation are made."""
+"""The route table, from which the server and the OpenAPI document are built."""
 
 from coordinator.io.api.core_client import ASK_S, Asker
 from coordinator.io.api.event_stream import Feed
@@ -20,7 +20,7 @@ from protocol.names import Timing
 
 
 class Operations:
-    """The handlers of all routes. They know the driver and the feed, and no HTTP."""
+    """The handlers of all routes for one cluster."""
 
     def __init__(
         self,

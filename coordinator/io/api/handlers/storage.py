@@ -1,4 +1,4 @@
-"""Disks and shared volumes over HTTP."""
+"""Routes and handlers for disks and shared volumes."""
 
 from http import HTTPStatus
 
@@ -27,12 +27,10 @@ BOTH = (ABSENT, REFUSED)
 
 
 class StorageOperations:
-    """Handlers that know the core and no HTTP."""
-
     def __init__(self, asker: Asker) -> None:
         self._asker = asker
 
-    # ---- disks
+    # ---- Disks
 
     async def disks(self, call: Call) -> Reply:
         return Reply(OK, self._asker.picture.disks)
@@ -44,7 +42,7 @@ class StorageOperations:
         found = from_status.named(self._asker.picture.disks, word, "name", "id", "volume")
         if found is None:
             rows = self._asker.picture.disks
-            return self._asker.unknown("disk", word, rows, "name one that `disk list` shows")
+            return self._asker.unknown("disk", word, rows, "see `hvlab disk list`")
         return Reply(status, found)
 
     async def add_disk(self, call: Call) -> Reply:
@@ -72,7 +70,7 @@ class StorageOperations:
         reply = await self._asker.ask(request, status)
         return self._disk(disk, status) if done(reply) else reply
 
-    # ---- volumes
+    # ---- Volumes
 
     async def volumes(self, call: Call) -> Reply:
         return Reply(OK, self._asker.picture.volumes)
@@ -83,7 +81,7 @@ class StorageOperations:
     def _volume(self, word: str, status: int) -> Reply:
         found = from_status.named(self._asker.picture.volumes, word, "disk", "name", "disk_id")
         if found is None:
-            rows, otherwise = self._asker.picture.volumes, "name one that `csv show` lists"
+            rows, otherwise = self._asker.picture.volumes, "see `hvlab csv show`"
             return self._asker.unknown("shared volume", word, rows, otherwise)
         return Reply(status, found)
 
@@ -135,7 +133,7 @@ def _of_disks(do: StorageOperations) -> tuple[Route, ...]:
             "GET",
             "/disks",
             "disks",
-            "Clustered disks, and those that could be added",
+            "List clustered disks and disks that can be added",
             list[responses.Disk],
             do.disks,
         ),
@@ -154,7 +152,7 @@ def _of_disks(do: StorageOperations) -> tuple[Route, ...]:
             "GET",
             "/disks/{disk}",
             "disk",
-            "One disk, by its name or its id",
+            "Get a disk by name or id",
             responses.Disk,
             do.disk,
             refusals=(ABSENT,),
@@ -163,7 +161,7 @@ def _of_disks(do: StorageOperations) -> tuple[Route, ...]:
             "DELETE",
             "/disks/{disk}",
             "removeDisk",
-            "Take it out of the cluster",
+            "Remove a disk from the cluster",
             responses.Named,
             do.remove_disk,
             ACCEPTED,
@@ -173,7 +171,7 @@ def _of_disks(do: StorageOperations) -> tuple[Route, ...]:
             "POST",
             "/disks/{disk}/owner",
             "moveDisk",
-            "Give it another owner",
+            "Move a disk to another owner",
             responses.Disk,
             do.move_disk,
             ACCEPTED,
@@ -184,7 +182,7 @@ def _of_disks(do: StorageOperations) -> tuple[Route, ...]:
             "POST",
             "/disks/{disk}/maintenance",
             "maintainDisk",
-            "Maintenance mode on or off",
+            "Turn a disk's maintenance mode on or off",
             responses.Disk,
             do.maintain_disk,
             body=requests.SwitchBody,
@@ -194,7 +192,7 @@ def _of_disks(do: StorageOperations) -> tuple[Route, ...]:
             "POST",
             "/disks/{disk}/force",
             "forceDisk",
-            "Go on without a fence, on oath",
+            "Skip fencing, after confirming that the unfenced nodes are powered off",
             responses.Disk,
             do.force_disk,
             body=requests.OathBody,
@@ -209,7 +207,7 @@ def _of_volumes(do: StorageOperations) -> tuple[Route, ...]:
             "GET",
             "/volumes",
             "volumes",
-            "All shared volumes",
+            "List shared volumes",
             list[responses.Volume],
             do.volumes,
         ),
@@ -217,7 +215,7 @@ def _of_volumes(do: StorageOperations) -> tuple[Route, ...]:
             "POST",
             "/volumes",
             "addVolume",
-            "Make a disk of Available Storage a shared volume",
+            "Convert a disk in Available Storage to a shared volume",
             responses.Volume,
             do.add_volume,
             CREATED,
@@ -228,7 +226,7 @@ def _of_volumes(do: StorageOperations) -> tuple[Route, ...]:
             "GET",
             "/volumes/{volume}",
             "volume",
-            "One volume, and how each node reaches it",
+            "Get a shared volume and each node's access to it",
             responses.Volume,
             do.volume,
             refusals=(ABSENT,),
@@ -237,7 +235,7 @@ def _of_volumes(do: StorageOperations) -> tuple[Route, ...]:
             "DELETE",
             "/volumes/{volume}",
             "removeVolume",
-            "Back to Available Storage",
+            "Return a shared volume to Available Storage",
             responses.Named,
             do.remove_volume,
             ACCEPTED,
@@ -247,7 +245,7 @@ def _of_volumes(do: StorageOperations) -> tuple[Route, ...]:
             "POST",
             "/volumes/{volume}/move",
             "moveVolume",
-            "Move it to another node",
+            "Move a shared volume to another owner",
             responses.Volume,
             do.move_volume,
             ACCEPTED,
@@ -258,7 +256,7 @@ def _of_volumes(do: StorageOperations) -> tuple[Route, ...]:
             "POST",
             "/volumes/{volume}/redirect",
             "redirectVolume",
-            "Redirected access on or off",
+            "Turn redirected access on or off",
             responses.Volume,
             do.redirect_volume,
             body=requests.SwitchBody,
@@ -268,7 +266,7 @@ def _of_volumes(do: StorageOperations) -> tuple[Route, ...]:
             "POST",
             "/volumes/{volume}/maintenance",
             "maintainVolume",
-            "Maintenance on or off",
+            "Turn a shared volume's maintenance mode on or off",
             responses.Volume,
             do.maintain_volume,
             body=requests.SwitchBody,
@@ -278,7 +276,7 @@ def _of_volumes(do: StorageOperations) -> tuple[Route, ...]:
             "POST",
             "/volumes/{volume}/rename",
             "renameVolume",
-            "Another name for its folder",
+            "Rename a shared volume's folder",
             responses.Volume,
             do.rename_volume,
             body=requests.RenameBody,
@@ -288,7 +286,7 @@ def _of_volumes(do: StorageOperations) -> tuple[Route, ...]:
             "POST",
             "/volumes/{volume}/check",
             "checkVolume",
-            "Have its owner check it",
+            "Check a shared volume for errors on its owner",
             responses.Checked,
             do.check_volume,
             refusals=BOTH,

@@ -1,4 +1,4 @@
-"""Saving, exporting and importing VMs over HTTP."""
+"""Routes and handlers that save, export and import VMs."""
 
 from http import HTTPStatus
 from typing import Annotated
@@ -27,17 +27,17 @@ Folder = Annotated[str, Field(min_length=2, max_length=PATH_CHARS_MAX, pattern=r
 
 class ExportBody(Body):
     folder: Folder = Field(
-        description="the whole path of a folder on the node that has the VM, such as /srv/backup;"
-        " the VM gets a new one in it"
+        description="the absolute path of a folder on the VM's node, such as /srv/backup; the "
+        "export creates a subfolder in it"
     )
 
 
 class ImportBody(CreateBody):
     folder: Folder = Field(
-        description="the VM's own folder, as an export has made it, such as /srv/backup/sql01"
+        description="the folder that an export created for the VM, such as /srv/backup/sql01"
     )
     processor: Name | None = Field(
-        None, description="a processor's name, such as Xeon 5500: what its saved guest was given"
+        None, description="the name of the processor that the saved guest ran on, such as Xeon 5500"
     )
     saved: int | None = Field(
         None, ge=0, lt=2**63, description="the number in the folder's saved/state.json, if any"
@@ -83,7 +83,7 @@ def transfer_routes(do: TransferOperations) -> tuple[Route, ...]:
             "POST",
             "/vms/{vm}/save",
             "saveVm",
-            "Stop a VM with its memory in a file",
+            "Save a VM's memory to a file and stop the VM",
             responses.Vm,
             do.save,
             ACCEPTED,
@@ -93,7 +93,7 @@ def transfer_routes(do: TransferOperations) -> tuple[Route, ...]:
             "POST",
             "/vms/{vm}/discard-state",
             "discardState",
-            "Give up what was saved of it",
+            "Discard a VM's saved state",
             responses.Vm,
             do.discard,
             refusals=refusals,
@@ -102,7 +102,7 @@ def transfer_routes(do: TransferOperations) -> tuple[Route, ...]:
             "POST",
             "/vms/{vm}/export",
             "exportVm",
-            "Copy a VM that is off into a folder",
+            "Export a stopped VM to a folder",
             responses.TransferAsked,
             do.export,
             ACCEPTED,
@@ -113,7 +113,7 @@ def transfer_routes(do: TransferOperations) -> tuple[Route, ...]:
             "POST",
             "/imports",
             "importVm",
-            "Make a VM of what an export has left in a folder",
+            "Import a VM from an exported folder",
             responses.TransferAsked,
             do.bring_in,
             ACCEPTED,
@@ -124,7 +124,7 @@ def transfer_routes(do: TransferOperations) -> tuple[Route, ...]:
             "POST",
             "/vms/{vm}/cancel-transfer",
             "cancelTransfer",
-            "Cancel either of them",
+            "Cancel an export or import",
             responses.TransferAsked,
             do.cancel,
             ACCEPTED,

@@ -1,4 +1,4 @@
-"""Validation over HTTP: begin one, follow it, read its report."""
+"""Routes and handlers that start, follow and cancel validations and return their reports."""
 
 from http import HTTPStatus
 
@@ -14,8 +14,6 @@ OK, ACCEPTED = HTTPStatus.OK, HTTPStatus.ACCEPTED
 
 
 class ValidationOperations:
-    """Handlers that know the core and no HTTP."""
-
     def __init__(self, asker: Asker) -> None:
         self._asker = asker
 
@@ -43,9 +41,11 @@ class ValidationOperations:
         if isinstance(row, Reply):
             return row
         if row["state"] == RUNNING:
-            message = f"Validation {row['validation']} is still running: ask for the report later."
+            message = (
+                f"Validation {row['validation']} is still running: request the report when it ends."
+            )
             return error(HTTPStatus.CONFLICT, "validation-runs", message)
-        from coordinator.validation.report import page  # brings jinja2, which few ever need
+        from coordinator.validation.report import page  # lazy: imports jinja2
 
         return Reply(OK, {"report": row["report"], "html": page(row)})
 
@@ -60,7 +60,7 @@ class ValidationOperations:
         rows = self._asker.picture.validations
         row = next((row for row in rows if str(row["validation"]) == number), None)
         if row is None:
-            message = f"There is no validation {number!r}: name one that is listed."
+            message = f"There is no validation {number!r}: check the validation number."
             return self._asker.missing("unknown-validation", message)
         return row
 
@@ -81,7 +81,7 @@ def validation_routes(do: ValidationOperations) -> tuple[Route, ...]:
             "GET",
             "/validation-tests",
             "validationTests",
-            "All tests that there are",
+            "List the validation tests",
             list[validation.KnownTest],
             do.tests,
         ),
@@ -89,7 +89,7 @@ def validation_routes(do: ValidationOperations) -> tuple[Route, ...]:
             "POST",
             "/validations",
             "validate",
-            "Begin to test nodes, in a cluster or before",
+            "Start validating nodes, before or after they form a cluster",
             validation.Begun,
             do.begin,
             ACCEPTED,
@@ -100,7 +100,7 @@ def validation_routes(do: ValidationOperations) -> tuple[Route, ...]:
             "GET",
             "/validations",
             "validations",
-            "Validations, the newest first",
+            "List validations, newest first",
             list[validation.ValidationShort],
             do.all,
         ),
@@ -108,7 +108,7 @@ def validation_routes(do: ValidationOperations) -> tuple[Route, ...]:
             "GET",
             "/validations/{validation}",
             "validation",
-            "One, with what was found so far",
+            "Get a validation with its results so far",
             validation.Validation,
             do.one,
             refusals=(absent,),
@@ -117,7 +117,7 @@ def validation_routes(do: ValidationOperations) -> tuple[Route, ...]:
             "GET",
             "/validations/{validation}/report",
             "validationReport",
-            "Its report",
+            "Get a validation's HTML report",
             validation.Report,
             do.report,
             refusals=(absent, refused),
@@ -126,7 +126,7 @@ def validation_routes(do: ValidationOperations) -> tuple[Route, ...]:
             "POST",
             "/validations/{validation}/cancel",
             "cancelValidation",
-            "End it early",
+            "Cancel a validation",
             validation.Begun,
             do.cancel,
             ACCEPTED,

@@ -31,8 +31,6 @@ ABSENT, REFUSED = HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT
 
 
 class VmOperations:
-    """Handlers for VMs and their storage moves."""
-
     def __init__(self, asker: Asker) -> None:
         self._asker = asker
 
@@ -74,7 +72,7 @@ class VmOperations:
     async def delete(self, call: Call) -> Reply:
         return await self._asker.ask(DeleteVm(VmName(call.names["vm"])), HTTPStatus.OK)
 
-    # ---- files of VMs
+    # ---- Storage moves
 
     async def move_storage(self, call: Call) -> Reply:
         vm = VmName(call.names["vm"])
@@ -87,7 +85,7 @@ class VmOperations:
 
 
 def wanted(body: CreateBody) -> CreateVm:
-    """Without a seed one is drawn."""
+    """Build the core request for a new VM, with a random seed if the body has none."""
     spec = VmSpec(
         body.memory,
         body.workload,
@@ -102,8 +100,9 @@ def wanted(body: CreateBody) -> CreateVm:
 
 
 def _on_volume(body: CreateBody, spec: VmSpec) -> VmSpec:
-    """With its configuration on the volume, and its disks as files beside it. Without a volume
-    one is to be chosen.
+    """Place the VM's configuration and disk files on the requested volume.
+
+    Without a volume in the request, the core chooses one.
     """
     volume = NO_VOLUME if body.volume is None else VolumeName(body.volume)
     disks = tuple(
@@ -119,12 +118,12 @@ def vm_routes(do: VmOperations) -> tuple[Route, ...]:
 
 def _of_vms(do: VmOperations) -> tuple[Route, ...]:
     return (
-        Route("GET", "/vms", "vms", "All VMs", list[responses.Vm], do.vms),
+        Route("GET", "/vms", "vms", "List VMs", list[responses.Vm], do.vms),
         Route(
             "POST",
             "/vms",
             "createVm",
-            "Create a VM and, unless told otherwise, start it",
+            "Create a VM and, by default, start it",
             responses.Vm,
             do.create,
             CREATED,
@@ -135,7 +134,7 @@ def _of_vms(do: VmOperations) -> tuple[Route, ...]:
             "GET",
             "/vms/{vm}",
             "vm",
-            "One VM",
+            "Get a VM",
             responses.Vm,
             do.vm,
             refusals=(ABSENT,),
@@ -144,7 +143,7 @@ def _of_vms(do: VmOperations) -> tuple[Route, ...]:
             "PATCH",
             "/vms/{vm}",
             "setVm",
-            "Change a VM that is off",
+            "Change the settings of a stopped VM",
             responses.Vm,
             do.set_vm,
             body=requests.VmSettingsBody,
@@ -154,7 +153,7 @@ def _of_vms(do: VmOperations) -> tuple[Route, ...]:
             "DELETE",
             "/vms/{vm}",
             "deleteVm",
-            "Delete a VM that is off",
+            "Delete a stopped VM",
             responses.VmNamed,
             do.delete,
             refusals=(ABSENT, REFUSED),
@@ -163,7 +162,7 @@ def _of_vms(do: VmOperations) -> tuple[Route, ...]:
             "POST",
             "/vms/{vm}/start",
             "startVm",
-            "Start a VM; answered when it is decided",
+            "Start a VM; returns before it is running",
             responses.Vm,
             do.start,
             ACCEPTED,
@@ -173,7 +172,7 @@ def _of_vms(do: VmOperations) -> tuple[Route, ...]:
             "POST",
             "/vms/{vm}/stop",
             "stopVm",
-            "Stop a VM; answered when it is decided",
+            "Stop a VM; returns before it has stopped",
             responses.Vm,
             do.stop,
             ACCEPTED,
@@ -188,7 +187,7 @@ def _of_files(do: VmOperations) -> tuple[Route, ...]:
             "POST",
             "/vms/{vm}/move-storage",
             "moveStorage",
-            "Move its files to another volume",
+            "Move a VM's files to another volume",
             responses.StorageMoveAsked,
             do.move_storage,
             ACCEPTED,
@@ -199,7 +198,7 @@ def _of_files(do: VmOperations) -> tuple[Route, ...]:
             "POST",
             "/vms/{vm}/cancel-storage-move",
             "cancelStorageMove",
-            "Cancel that move",
+            "Cancel a storage move",
             responses.StorageMoveAsked,
             do.cancel_storage_move,
             ACCEPTED,

@@ -1,4 +1,4 @@
-"""Why: the records and the event log are read, and what they explain is answered."""
+"""Routes and handlers that explain a VM or a migration from its records and the event log."""
 
 import time
 from collections.abc import Iterable
@@ -17,10 +17,10 @@ from coordinator.why.lines import MEMBERSHIP
 from coordinator.why.vms import why_vm
 
 EVENTS_MAX = 1000
-"""So many lines of the log are looked at, the newest."""
+"""How many of the newest events are read."""
 
 APART_S = 1.0
-"""By which the clocks of two coordinators, and the sum of rounded times, may be off."""
+"""Tolerance for clock skew between coordinators and for rounding in recorded times."""
 
 
 class WhyOperations:
@@ -44,7 +44,7 @@ class WhyOperations:
         vm, records = from_status.one(picture.vms, "name", name), self._records()
         if vm is None:
             return self._asker.unknown("VM", name, picture.vms)
-        # Only a leader is told by the nodes how their guests are.
+        # Only the leader receives guest reports from the nodes.
         node = from_status.one(picture.nodes, "name", vm["node"]) if picture.leads else None
         log = await self._feed.select(None, EVENTS_MAX, LogFilter(group=name))
         if log:
@@ -72,7 +72,7 @@ def why_routes(do: WhyOperations) -> tuple[Route, ...]:
             "GET",
             "/vms/{vm}/why",
             "whyVm",
-            "Why a VM is there, or does not run, or did not",
+            "Explain a VM's placement, state and last downtime",
             Why,
             do.vm,
             refusals=absent,
@@ -81,7 +81,7 @@ def why_routes(do: WhyOperations) -> tuple[Route, ...]:
             "GET",
             "/attempts/{attempt}/why",
             "whyAttempt",
-            "Why it took its time, or failed",
+            "Explain a migration's duration, blackout or failure",
             Why,
             do.attempt,
             refusals=absent,

@@ -1,4 +1,4 @@
-"""What is answered of migrations over HTTP: the record of an attempt, and how far it is."""
+"""Response models of migration attempts and their progress."""
 
 from pydantic import Field
 
@@ -15,25 +15,27 @@ class Round(Answered):
     wire_bytes: int
     seconds: float
     dirty_pages_at_end: int
-    packed_pages: int = Field(description="that were compressed")
-    delta_pages: int = Field(description="of which only the difference travelled")
-    kept_pages: int = Field(description="that the target still had")
-    left_pages: int = Field(description="that were written again, and left for the next round")
-    cpu_s: float = Field(description="of the threads that sent it")
-    throttle: float = Field(description="the share of its time that was taken from the guest")
-    resumed: int = Field(description="times that its connection broke and was made again")
-    stood_s: float = Field(description="in which nothing travelled, and that are not in seconds")
-    resumed_over: str | None = Field(description="the network on which it was made again at last")
-    awaited_pages: int = Field(description="before which the guest stood, in the pull of post-copy")
-    median_wait_s: float = Field(description="within which half of those came")
-    p99_wait_s: float = Field(description="within which 99 of 100 of them came")
+    packed_pages: int = Field(description="pages sent compressed")
+    delta_pages: int = Field(description="pages sent as deltas")
+    kept_pages: int = Field(description="pages skipped because the target had them cached")
+    left_pages: int = Field(
+        description="pages deferred to the next round because they were dirtied again"
+    )
+    cpu_s: float = Field(description="CPU time of the sender threads")
+    throttle: float = Field(description="fraction of CPU time taken from the guest")
+    resumed: int = Field(description="number of reconnects")
+    stood_s: float = Field(description="time stalled while reconnecting; not included in `seconds`")
+    resumed_over: str | None = Field(description="the network of the last reconnect")
+    awaited_pages: int = Field(description="post-copy: pages that the guest had to wait for")
+    median_wait_s: float = Field(description="post-copy: median wait for such a page")
+    p99_wait_s: float = Field(description="post-copy: 99th percentile of that wait")
     nic_bytes: int | None = Field(
-        description="of anything that left through the same NIC meanwhile; null: nobody can tell"
+        description="all bytes sent through the same NIC during the round; null if unknown"
     )
 
 
 class Travel(Answered):
-    """How its pages travel."""
+    """The transfer options of a migration."""
 
     streams: int
     compress: Compress
@@ -41,11 +43,11 @@ class Travel(Answered):
     delta_bytes: int
     kept: bool
     checked: bool
-    stripe: bool = Field(description="over as many networks as answer")
+    stripe: bool = Field(description="streams are spread over all reachable networks")
     marking: Marking
-    rate_bytes_per_s: int = Field(description="the least limit that applies; 0: none does")
+    rate_bytes_per_s: int = Field(description="the lowest applicable rate limit; 0 for none")
     downtime_s: float
-    encrypted: bool = Field(description="all that the two nodes tell each other")
+    encrypted: bool = Field(description="all traffic between the two nodes is encrypted")
 
 
 class Live(Answered):
@@ -66,27 +68,38 @@ class Attempt(Answered):
     reason: str
     total_s: float | None
     blackout_s: float | None = Field(
-        description="the sum of its parts; null until the source has told its own"
+        description="the sum of the parts in `blackout`; null until the source has reported its "
+        "parts"
     )
     blackout: dict[str, float]
     rounds: list[Round]
     wire_bytes: int
     goodput_bytes_per_s: float
     verified: bool | None
-    waited_s: float = Field(description="how long a copied guest ran on for want of a coordinator")
-    predicted: Predicted | None = Field(description="null: nothing was foretold")
-    explained: Explained | None = Field(description="null until it is over, or nothing to explain")
+    waited_s: float = Field(
+        description="time spent waiting for a coordinator after copying, with the guest running"
+    )
+    predicted: Predicted | None = Field(description="the prediction; null if there is none")
+    explained: Explained | None = Field(
+        description="comparison with the prediction; null unless the migration completed and had "
+        "one"
+    )
     policy: str
     verify: Verify
     travel: Travel
-    priority: Priority | None = Field(description="of one that could wait; null: it could not")
-    queued_s: float = Field(description="how long it waited before it began")
+    priority: Priority | None = Field(
+        description="queue priority; null if queueing was not requested"
+    )
+    queued_s: float = Field(description="time spent in the queue")
     decision: str
-    state: str = Field(description="Queued, then those of the machine, and Closed at last")
+    state: str = Field(
+        description="Queued, Open, Reserving, Travelling (copying memory), Deciding, Settled, "
+        "Reconciling or Closed"
+    )
     asked_at: float
     ended_at: float | None
-    because: str = Field(description="why it was asked for; empty: an operator did")
+    because: str = Field(description="why the cluster started it; empty if an operator did")
     steps: dict[str, float] = Field(
-        description="seconds from its beginning until the coordinator heard of each step"
+        description="for each step, seconds from the start until the coordinator learned of it"
     )
-    live: Live | None = Field(description="how far it is; null once it is over")
+    live: Live | None = Field(description="current progress; null once the attempt has ended")

@@ -1,11 +1,9 @@
-"""What the shapes of answers have in common."""
+"""The base class of response models."""
 
 from pydantic import BaseModel, ConfigDict
 
 
 class Answered(BaseModel):
-    """A JSON object of the API. What checks and describes it is built once somebody wants that: a
-    coordinator is there sooner.
-    """
+    """A JSON response object. Its schema is built on first use, to keep startup fast."""
 
     model_config = ConfigDict(defer_build=True)

@@ -14,26 +14,34 @@ Window = Annotated[Seconds, Field(gt=0, le=WINDOW_S_MAX)]
 
 class EstimateBody(Body):
     to: Name | None = Field(
-        None, description="the name of another node that is Up; without it placement chooses"
+        None, description="the name of another node that is Up (default: chosen automatically)"
     )
     policy: PolicyName | None = Field(
-        None, description="the name of a policy, such as 2008r2; without it all are looked at"
+        None, description="a policy name such as 2008r2 (default: all policies)"
     )
     window: Window | None = Field(
         None,
-        description="how long the guest is watched at most, such as 10s; else as long as the first"
-        " pass will take, 1 to 5 s",
+        description="the maximum time to sample the guest, such as 10s (default: the predicted "
+        "length of the first round, 1 to 5 s)",
     )
-    streams: Count | None = Field(None, description="how many connections carry pages, 1 to 16")
+    streams: Count | None = Field(None, description="the number of parallel connections, 1 to 16")
     compress: Compress | None = Field(None, description="off, auto or zstd")
-    level: Count | None = Field(None, description="of zstd, 1 to 19")
-    delta: Bytes | None = Field(None, description="memory for what was sent, such as 64MiB")
-    kept: bool | None = Field(None, description="true or false")
-    checksum: bool | None = Field(None, description="true or false")
-    encrypt: bool | None = Field(None, description="true or false")
-    marking: Marking | None = Field(None, description="round, sent or peek")
-    rate: Rate | None = Field(None, description="such as 118MB/s; 0 for no limit")
-    downtime: Seconds | None = Field(None, description="the pause to aim at, such as 20ms")
+    level: Count | None = Field(None, description="a zstd compression level, 1 to 19")
+    delta: Bytes | None = Field(None, description="a cache size for delta encoding, such as 64MiB")
+    kept: bool | None = Field(
+        None, description="true or false; true skips pages that the target has cached"
+    )
+    checksum: bool | None = Field(
+        None, description="true or false; true adds a checksum to every batch"
+    )
+    encrypt: bool | None = Field(
+        None, description="true or false; true encrypts all traffic between the two nodes"
+    )
+    marking: Marking | None = Field(
+        None, description="round, sent or peek (when dirty bits are cleared)"
+    )
+    rate: Rate | None = Field(None, description="a rate limit such as 118MB/s, or 0 for none")
+    downtime: Seconds | None = Field(None, description="a downtime target such as 20ms")
 
 
 # ---- Responses
@@ -46,19 +54,25 @@ class Spread(Answered):
 
 
 class Figure(Spread):
-    limit: float = Field(description="what the policy's own rules allow at most")
+    limit: float = Field(description="the upper bound that the policy's rules impose")
 
 
 class Savings(Answered):
-    """What need not travel, by what was saved before; null where nothing tells."""
+    """Expected savings in transferred bytes, based on earlier migrations; null where there is no
+    data.
+    """
 
-    kept_share: Spread = Field(description="of the first round's pages, what the target has")
-    packed_share: Spread | None = Field(description="what compressing left of the others' bytes")
-    delta_share: Spread = Field(description="what travels of it in later rounds")
+    kept_share: Spread = Field(
+        description="fraction of the first round's pages cached on the target"
+    )
+    packed_share: Spread | None = Field(
+        description="compressed size of the other pages, as a fraction"
+    )
+    delta_share: Spread = Field(description="fraction of that size sent in later rounds")
 
 
 class Point(Answered):
-    """How much the guest wrote within so many seconds, each page counted once."""
+    """Memory dirtied within `seconds`, counting each page once."""
 
     seconds: float
     bytes: float
@@ -67,28 +81,30 @@ class Point(Answered):
 
 
 class Forecast(Answered):
-    """A migration by one policy."""
+    """The prediction for one policy."""
 
     policy: str
-    rounds: Figure = Field(description="the last one, with the guest stopped, is among them")
+    rounds: Figure = Field(description="including the final round, in which the guest is paused")
     wire_bytes: Figure
     total_s: Figure
     blackout_s: Figure
-    reason: str = Field(description="why the guest would be stopped")
-    ends_by_itself: bool = Field(description="false: nothing but a bound ends the rounds")
+    reason: str = Field(description="why pre-copy would end")
+    ends_by_itself: bool = Field(
+        description="false if pre-copy does not converge and only a limit ends it"
+    )
 
 
 class Estimate(Answered):
     vm: str
     source: str
-    target: str | None = Field(description="null: no node has room for it now")
-    basis: str = Field(description="where the speed of the wire is known from")
+    target: str | None = Field(description="null if no node has enough free memory")
+    basis: str = Field(description="the source of the throughput estimate")
     wire_bytes_per_s: Spread
     zero_share: float
-    packed_share: float = Field(description="what compressing leaves of the pages' bytes")
-    savings: Savings | None = Field(description="null: every page travels as it is")
+    packed_share: float = Field(description="compressed size of the pages, as a fraction")
+    savings: Savings | None = Field(description="null if every page is sent in full")
     curve: list[Point]
-    cost_s: float = Field(description="how long the looks at its memory took")
+    cost_s: float = Field(description="time spent scanning the guest's memory")
     policies: list[Forecast]
 
 
@@ -103,7 +119,7 @@ class Staying(Answered):
 
 
 class DrainEstimate(Answered):
-    """What moving all VMs away from a node would cost."""
+    """The predicted cost of migrating all VMs off a node."""
 
     node: str
     at_once: int
@@ -114,7 +130,7 @@ class DrainEstimate(Answered):
 
 
 class Predicted(Answered):
-    """What was foretold of an attempt. `bounds` are least, most and limit of each figure."""
+    """The prediction for an attempt. `bounds` gives least, most and limit for each figure."""
 
     policy: str
     rounds: float
@@ -125,19 +141,19 @@ class Predicted(Answered):
     wire_bytes_per_s: float
     basis: str
     savings: Savings | None
-    curve: list[list[float]] = Field(description="seconds, and bytes written within them")
+    curve: list[list[float]] = Field(description="pairs of seconds and bytes dirtied within them")
     reason: str
     ends_by_itself: bool
 
 
 class Explained(Answered):
-    """How far off the forecast was; ratios are what was, in parts of what was reckoned with."""
+    """The measured result compared with the prediction. Ratios are measured / predicted."""
 
     within_bounds: bool
     outside: list[str]
     errors: dict[str, float]
     goodput_ratio: float
     dirtying_ratio: float
-    travelled_ratio: float = Field(description="of the bytes of the first round's pages")
+    travelled_ratio: float = Field(description="for the bytes sent in the first round")
     cpu_share: float
     sentence: str

@@ -1,4 +1,4 @@
-"""The core's picture in the shapes that the HTTP API promises."""
+"""Conversion of the status snapshot to the API's response bodies."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -20,7 +20,7 @@ def status(picture: Picture) -> Data:
 
 
 def cluster(picture: Picture) -> Data | None:
-    """The cluster and by which validations its nodes came in; None where none is formed."""
+    """Return the cluster with each node's validation result, or None if no cluster is formed."""
     status = picture.status
     if status["cluster"] is None:
         return None
@@ -38,7 +38,7 @@ def vm(data: Data) -> Data:
 
 
 def attempt(data: Data) -> Data:
-    """The record; `live` says how far it is until both ends have cleaned up."""
+    """Return an attempt's record. `live` holds its progress until both nodes have cleaned up."""
     record = {key: value for key, value in data.items() if key not in (*LIVE, "since_s")}
     live = None
     if "since_s" in data:
@@ -51,9 +51,10 @@ def one(rows: tuple[Data, ...], key: str, value: object) -> Data | None:
 
 
 def named(rows: tuple[Data, ...], word: str, name: str, *exact: str) -> Data | None:
-    """The row that goes by `word`: by its `name` in any case of letters, or by one of the others.
+    """Find the row whose field `name` equals `query` ignoring case, or whose `exact` field equals
+    it.
 
-    The core finds disks and volumes by the same words (storage.disks.queries.by_name).
+    The core looks up disks and volumes the same way (`storage.disks.queries`).
     """
     for row in rows:
         if row[name].lower() == word.lower() or word in [row[key] for key in exact]:
@@ -62,7 +63,7 @@ def named(rows: tuple[Data, ...], word: str, name: str, *exact: str) -> Data | N
 
 
 def event(row: Row) -> Data:
-    """A line of the event log under its index, by which one goes on reading."""
+    """Return an event log entry with its index, which clients use as a cursor."""
     value: Mapping[str, Any] = {} if row.value is None else row.value
     return {"index": event_index(row.key), **value}
 

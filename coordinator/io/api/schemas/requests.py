@@ -1,4 +1,7 @@
-"""What operators may send over HTTP: what each field accepts."""
+"""Request bodies and query parameters.
+
+A field's description is also used in error messages, after "expected" or "the field takes".
+"""
 
 import math
 from datetime import UTC, datetime
@@ -21,7 +24,7 @@ from protocol.workload import parse_workload
 
 NAME_CHARS_MAX = 64
 POLICY_CHARS_MAX = 256
-"""Of a policy's name and all its numbers."""
+"""For a policy name including its parameters."""
 
 TEXT_CHARS_MAX = 100
 PATH_CHARS_MAX = 1024
@@ -48,12 +51,15 @@ def _seconds(value: object) -> object:
 
 def _workload(value: object) -> Workload:
     if not isinstance(value, str):
-        raise ValueError("it is no text")
+        raise ValueError("not a string")
     return parse_workload(_short(value))
 
 
 def _moment(value: object) -> object:
-    """Seconds as they are; a time without a zone is UTC. A plus sign may have become a space."""
+    """Parse seconds since 1970 or an ISO 8601 time, which is UTC unless it has a zone.
+
+    A space before the zone is read as a plus sign, which URL decoding may have replaced.
+    """
     if not isinstance(value, str):
         return value
     try:
@@ -63,7 +69,7 @@ def _moment(value: object) -> object:
         at = datetime.fromisoformat(date + zone)
         seconds = (at if at.tzinfo is not None else at.replace(tzinfo=UTC)).timestamp()
     if not math.isfinite(seconds):
-        raise ValueError("it is no moment")
+        raise ValueError("not a finite time")
     return seconds
 
 
@@ -72,14 +78,14 @@ def _ids(value: object) -> object:
         return value
     words = _short(value).split(",")
     if not all(word.isascii() and word.isdigit() for word in words):
-        raise ValueError("it is no number")
+        raise ValueError("not a number")
     return tuple(map(int, words))
 
 
 def _short(text: str) -> str:
-    """What is off is said again in the refusal, which shall stay a sentence."""
+    """Limit the length of a value, because error messages quote it."""
     if len(text) > TEXT_CHARS_MAX:
-        raise ValueError(f"it is longer than {TEXT_CHARS_MAX} characters")
+        raise ValueError(f"longer than {TEXT_CHARS_MAX} characters")
     return text
 
 
@@ -138,7 +144,7 @@ Index = Annotated[int, Field(ge=0, lt=10**12, description="0, or the index of an
 
 
 class Body(BaseModel):
-    """A JSON object; unknown fields and values of another type are mistakes, not silences."""
+    """A JSON object. Unknown fields and values of the wrong type are errors."""
 
     model_config = ConfigDict(
         extra="forbid", strict=True, allow_inf_nan=False, frozen=True, defer_build=True
@@ -146,36 +152,39 @@ class Body(BaseModel):
 
 
 class Query(BaseModel):
-    """Parameters behind the question mark; they come as text."""
+    """Query parameters, which arrive as strings."""
 
     model_config = ConfigDict(extra="forbid", frozen=True, defer_build=True)
 
 
 class WitnessBody(Body):
-    name: Name = Field("Witness", description="what to call it, 1 to 64 characters")
+    name: Name = Field("Witness", description="a name of 1 to 64 characters")
     kind: WitnessKind = Field(description=KINDS)
     path: Annotated[str, Field(min_length=1, max_length=PATH_CHARS_MAX)] = Field(
-        description="the folder that every node reaches by this name, such as /srv/witness; or a"
-        " disk of the SAN, such as Cluster Disk 2"
+        description="a folder that every node reaches by this path, such as /srv/witness, or a "
+        "SAN disk, such as Cluster Disk 2"
     )
 
 
-FORCE = "true or false; true takes nodes whose last validation has failed"
+FORCE = "true or false; true accepts nodes whose last validation failed"
 
 
 class FormBody(Body):
     name: Name = Field(description="the cluster's name, 1 to 64 characters")
     nodes: Annotated[list[Name], Field(min_length=1, max_length=NODES_MAX)] = Field(
-        description="a list of the names of 1 to 64 nodes that belong to no cluster"
+        description="a list of 1 to 64 names of nodes that belong to no cluster"
     )
     delay_s: float | None = Field(
         None, gt=0, le=60, description="seconds between heartbeats, above 0 and at most 60"
     )
     threshold: int | None = Field(
-        None, ge=1, le=120, description="missed heartbeats that make a route down, 1 to 120"
+        None,
+        ge=1,
+        le=120,
+        description="the number of missed heartbeats that marks a route down, 1 to 120",
     )
     mode: QuorumMode | None = Field(
-        None, description=f"{MODES}; without it the one that fits the nodes and the witness"
+        None, description=f"{MODES} (default: chosen to fit the nodes and the witness)"
     )
     witness: WitnessBody | None = Field(None, description="a witness: {name, kind, path}")
     personality: Personality = Field(
@@ -190,7 +199,7 @@ class JoinBody(Body):
 
 
 class PauseBody(Body):
-    drain: bool = Field(False, description="true or false; true also moves its VMs away")
+    drain: bool = Field(False, description="true or false; true also migrates the node's VMs away")
 
 
 class CreateBody(Body):
@@ -198,10 +207,10 @@ class CreateBody(Body):
         description="1 to 64 letters, digits, hyphens, underscores and dots, such as sql01"
     )
     memory: Size = Field(
-        description="a multiple of 4096 bytes, such as 1GiB or 512MiB or a number of bytes"
+        description="a multiple of 4096 bytes, such as 1GiB, 512MiB or a number of bytes"
     )
     node: Name | None = Field(
-        None, description="the name of a node that is Up; without it placement chooses"
+        None, description="the name of a node that is Up (default: chosen automatically)"
     )
     workload: WorkloadText = Field(
         Workload("idle"),
@@ -212,75 +221,77 @@ class CreateBody(Body):
     start: bool = Field(True, description="true or false")
     volume: Name | None = Field(
         None,
-        description="the name of a shared volume for its files, such as Volume1; without it the one"
-        " with the most room, if there is any",
+        description="the name of a shared volume for the VM's files, such as Volume1 (default: "
+        "the one with the most free space, if any)",
     )
     local: bool = Field(
-        False, description="true or false; true keeps the VM off shared storage, on its one node"
+        False, description="true or false; true keeps the VM on one node, without shared storage"
     )
     disk_resource: Name | None = Field(
         None,
-        description="a disk of Available Storage for its files, such as Cluster Disk 2; it moves"
-        " with the VM",
+        description="a disk in Available Storage for the VM's files, such as Cluster Disk 2; the "
+        "disk moves with the VM",
     )
     disks: Annotated[list[Size], Field(max_length=DISKS_MAX)] = Field(
-        [], description="a list of sizes of virtual disks on that volume, such as [1GiB]"
+        [], description="a list of virtual disk sizes, such as [1GiB]"
     )
     switch: Name | None = Field(
         None,
-        description="the virtual switch that it is on, such as external; it goes only to nodes that"
-        " have one of that name",
+        description="the name of a virtual switch, such as external; the VM runs only on nodes "
+        "that have it",
     )
     compatible: bool = Field(
         False,
-        description="true or false; true limits it to what all processors of a maker have, so that"
-        " it can migrate between their generations",
+        description="true or false; true limits the VM to the features common to a vendor's "
+        "processors, so that it can migrate between generations",
     )
-    seed: int | None = Field(
-        None, ge=0, lt=2**63, description="0 to 2^63-1; without it one is drawn at random"
-    )
+    seed: int | None = Field(None, ge=0, lt=2**63, description="0 to 2^63-1 (default: random)")
 
 
 class MigrateBody(Body):
     to: Name | None = Field(
-        None, description="the name of another node that is Up; without it placement chooses"
+        None, description="the name of another node that is Up (default: chosen automatically)"
     )
     policy: PolicyName = Field(
-        "2008r2", description="the name of a policy, such as 2008r2, or NAME:number=VALUE,..."
+        "2008r2", description="a policy name such as 2008r2, or NAME:parameter=VALUE,..."
     )
     verify: Verify = Field(Verify.OFF, description="off, sampled or full")
     streams: Count | None = Field(
         None,
-        description="how many connections carry pages, 1 to 16; here and below what is left"
-        " out is the cluster's default",
+        description="the number of parallel connections, 1 to 16 (this and the other transfer "
+        "options default to the cluster's settings)",
     )
     compress: Compress | None = Field(None, description="off, auto or zstd")
-    level: Count | None = Field(None, description="of zstd, 1 to 19")
+    level: Count | None = Field(None, description="a zstd compression level, 1 to 19")
     delta: Bytes | None = Field(
         None,
-        description="how much memory the source may spend on remembering what it sent, such"
-        " as 64MiB; 0 for none",
+        description="a cache size for delta encoding of re-sent pages, such as 64MiB, or 0 for "
+        "none",
     )
     kept: bool | None = Field(
-        None, description="true or false; true does not send what the target still has"
+        None, description="true or false; true skips pages that the target has cached"
     )
-    checksum: bool | None = Field(None, description="true or false: a checksum on every batch")
+    checksum: bool | None = Field(
+        None, description="true or false; true adds a checksum to every batch"
+    )
     encrypt: bool | None = Field(
-        None, description="true or false; true encrypts all that the two nodes tell each other"
+        None, description="true or false; true encrypts all traffic between the two nodes"
     )
     stripe: bool | None = Field(
-        None, description="true or false; true spreads streams over as many networks as answer"
+        None, description="true or false; true spreads the streams over all reachable networks"
     )
-    marking: Marking | None = Field(None, description="round, sent or peek")
+    marking: Marking | None = Field(
+        None, description="round, sent or peek (when dirty bits are cleared)"
+    )
     rate: Rate | None = Field(
         None,
-        description="the most that all its streams together send, such as 118MB/s; 0 for no limit",
+        description="a rate limit for all streams together, such as 118MB/s, or 0 for none",
     )
-    downtime: Seconds | None = Field(None, description="the pause to aim at, such as 20ms")
+    downtime: Seconds | None = Field(None, description="a downtime target such as 20ms")
     priority: Priority | None = Field(
         None,
-        description="high, medium or low: it waits where it would be refused because others"
-        " are under way",
+        description="high, medium or low; with a priority the migration is queued instead of "
+        "refused while others are in progress",
     )
 
 
@@ -290,24 +301,23 @@ class MoveStorageBody(Body):
 
 class LogQuery(Query):
     after: Index | None = Field(
-        None, description="the index of an event; without it the newest events are told"
+        None,
+        description="the index of the event to start after (default: return the newest events)",
     )
     limit: Limit = PAGE_OF_EVENTS
-    since: Moment | None = Field(None, description=f"{MOMENT}; events from before are left out")
-    until: Moment | None = Field(None, description=f"{MOMENT}; events from behind are left out")
+    since: Moment | None = Field(None, description=f"{MOMENT}; earlier events are omitted")
+    until: Moment | None = Field(None, description=f"{MOMENT}; later events are omitted")
     level: Literal["info", "warning", "error", "critical"] | None = Field(
-        None, description="info, warning, error or critical: the least grave that is told"
+        None, description="the minimum severity: info, warning, error or critical"
     )
     node: Name | None = Field(None, description="the name of a node")
-    id: EventIds | None = Field(
-        None, description="the id of an event, or several with commas between them"
-    )
+    id: EventIds | None = Field(None, description="an event id, or several separated by commas")
     group: Name | None = Field(None, description="the name of a group")
 
 
 class FeedQuery(Query):
     after: Index | None = Field(
-        None, description="the index of the last event that is known; without it only new ones come"
+        None, description="the index of the last event received (default: send only new events)"
     )
 
 
@@ -331,16 +341,17 @@ Settings = Setting | Annotated[list[Name], Field(max_length=NODES_MAX)]
 class QuorumBody(Body):
     mode: QuorumMode = Field(description=MODES)
     witness: WitnessBody | None = Field(
-        None, description="a witness: {name, kind, path}; without it the mode must need none"
+        None, description="a witness: {name, kind, path}; omit it only if the mode needs none"
     )
 
 
 class ForceBody(Body):
     nodes: Annotated[list[Name], Field(min_length=1, max_length=NODES_MAX)] = Field(
-        description="a list of the names of 1 to 64 configured nodes: those that shall run"
+        description="a list of 1 to 64 names of configured nodes on which the cluster is to run"
     )
     oath: bool = Field(
-        description="true swears that no other node of the cluster runs anything; false does not"
+        description="true or false; true confirms that no other node of the cluster is running "
+        "anything"
     )
 
 
@@ -350,40 +361,45 @@ class WeightBody(Body):
 
 class NetworkBody(Body):
     role: Literal[0, 1, 3] | None = Field(
-        None, description="0 (not for the cluster), 1 (for the cluster) or 3 (clients, too)"
+        None, description="0 (not used by the cluster), 1 (cluster only) or 3 (cluster and clients)"
     )
     metric: int | None = Field(
-        None, ge=1, le=METRIC_MAX, description=f"1 to {METRIC_MAX}; it makes auto_metric false"
+        None,
+        ge=1,
+        le=METRIC_MAX,
+        description=f"1 to {METRIC_MAX}; setting it turns auto_metric off",
     )
     auto_metric: bool | None = Field(
-        None, description="true hands the metric back to the cluster; false keeps the one it has"
+        None,
+        description="true to let the cluster assign the metric, or false to keep the current one",
     )
     migration_rate: Rate | None = Field(
         None,
-        description="what all migrations of one node send on it, such as 118MB/s; 0 for no limit",
+        description="a limit for all migrations of one node on this network, such as 118MB/s, or "
+        "0 for none",
     )
 
 
 class LimitBody(Body):
-    rate: Rate = Field(description="such as 118MB/s; 0 for no limit")
+    rate: Rate = Field(description="a rate limit such as 118MB/s, or 0 for none")
 
 
 Names = Annotated[list[Name], Field(max_length=NODES_MAX)]
 
 
 class MigrationNetworksBody(Body):
-    order: Names = Field([], description="a list of networks, the first to try first")
+    order: Names = Field([], description="a list of networks in order of preference")
     exclude: Names = Field([], description="a list of networks that migrations must not use")
 
 
 class MoveBody(Body):
     to: Name | None = Field(
-        None, description="the name of another node that is Up; without it placement chooses"
+        None, description="the name of another node that is Up (default: chosen automatically)"
     )
 
 
 class PropertiesBody(RootModel[dict[Name, Setting]]):
-    """Properties by their names in the field, such as {"SameSubnetDelay": 500}."""
+    """Cluster properties by their Windows names, such as {"SameSubnetDelay": 500}."""
 
     model_config = ConfigDict(strict=True, frozen=True)
     root: Annotated[dict[Name, Setting], Field(min_length=1, max_length=SETTINGS_MAX)]
@@ -391,13 +407,14 @@ class PropertiesBody(RootModel[dict[Name, Setting]]):
 
 class SettingsBody(Body):
     settings: Annotated[dict[Name, Settings], Field(min_length=1, max_length=SETTINGS_MAX)] = Field(
-        description='settings by their names in the field, such as {"FailoverThreshold": 2}'
+        description='settings by their Windows names, such as {"FailoverThreshold": 2}'
     )
 
 
 class VmSettingsBody(Body):
     compatible: bool = Field(
-        description="true limits it to what all processors of a maker have, false does not"
+        description="true or false; true limits the VM to the features common to a vendor's "
+        "processors"
     )
 
 
@@ -409,23 +426,27 @@ class AddDiskBody(Body):
 
 class OwnerBody(Body):
     to: Name | None = Field(
-        None, description="the name of another node that is Up; without it the best one"
+        None, description="the name of another node that is Up (default: chosen automatically)"
     )
 
 
 class SwitchBody(Body):
-    on: bool = Field(description="true turns it on, false off")
+    on: bool = Field(description="true (on) or false (off)")
 
 
 class OathBody(Body):
     oath: bool = Field(
-        False, description="true swears that the nodes are off whose keys nobody can remove"
+        False,
+        description="true or false; true confirms that the nodes that cannot be fenced are "
+        "powered off",
     )
 
 
 class AddVolumeBody(Body):
-    disk: Name = Field(description="a disk of Available Storage, by its name or its id")
-    force: bool = Field(False, description="true formats it whatever it holds")
+    disk: Name = Field(description="the name or id of a disk in Available Storage")
+    force: bool = Field(
+        False, description="true or false; true formats the disk even if it holds data"
+    )
 
 
 class RenameBody(Body):

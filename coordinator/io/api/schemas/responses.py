@@ -1,4 +1,4 @@
-"""What is answered over HTTP: the fields of the contract for scripts, and some more."""
+"""Response models of the cluster, its nodes, networks, groups, storage and VMs."""
 
 from typing import Any
 
@@ -18,7 +18,7 @@ from protocol.processors import Maker
 
 
 class LastValidation(Answered):
-    report: str = Field(description="its name")
+    report: str = Field(description="the name of the report")
     result: str
 
 
@@ -43,10 +43,10 @@ class WitnessInStatus(Answered):
     name: str
     kind: WitnessKind
     state: str = Field(
-        description="Held, Free, Contending, Other, Unreachable, Newer or Unknown: as the nodes"
-        " that are heard find it"
+        description="Held, Free, Contending, Other, Unreachable, Newer or Unknown, as reported "
+        "by the reachable nodes"
     )
-    holder: str | None = Field(description="the node that carries its vote")
+    holder: str | None = Field(description="the node that holds the witness vote")
 
 
 class Quorum(Answered):
@@ -55,8 +55,10 @@ class Quorum(Answered):
     present: int
     needed: int
     has_quorum: bool
-    forced: bool = Field(description="an operator has sworn that no other node runs")
-    may_fail: int = Field(description="how many votes may be lost yet")
+    forced: bool = Field(
+        description="an operator forced quorum, confirming that no other node is running"
+    )
+    may_fail: int = Field(description="how many more votes can be lost without losing quorum")
     witness: WitnessInStatus | None
 
 
@@ -71,16 +73,16 @@ class Voter(Answered):
     votes: int
     weight: int
     state: NodeState
-    counted: bool = Field(description="its votes are part of `present`")
-    witness: str | None = Field(description="how this node finds the witness")
+    counted: bool = Field(description="the node's votes are included in `present`")
+    witness: str | None = Field(description="the witness state as seen by this node")
 
 
 class QuorumInFull(Quorum):
     witness: WitnessInFull | None
-    outlook: str = Field(description="what may fail yet, in a sentence")
+    outlook: str = Field(description="a sentence on how many failures the cluster can survive")
     personality: Personality | None
-    index: int = Field(description="of the vote configuration; each change adds one")
-    pending: bool = Field(description="a changed configuration is still to hold")
+    index: int = Field(description="version of the vote configuration; incremented by each change")
+    pending: bool = Field(description="a configuration change is not committed yet")
     nodes: list[Voter]
 
 
@@ -88,7 +90,7 @@ class Property(Answered):
     name: str
     value: int | str
     default: int | str | None = None
-    least: int | None = Field(None, description="null where there is no range")
+    least: int | None = Field(None, description="the minimum; null if the property has no range")
     most: int | None = None
     unit: str = ""
     writable: bool = True
@@ -111,28 +113,34 @@ class Route(Answered):
 class Processor(Answered):
     name: str
     maker: Maker
-    family: int = Field(description="as CPUID tells it, like the model")
+    family: int = Field(description="as reported by CPUID, like `model`")
     model: int
-    features: list[str] = Field(description="flags as Linux names them")
+    features: list[str] = Field(description="CPU flags by their Linux names")
 
 
 class Node(NodeInStatus):
     id: int
     weight: int = Field(description="NodeWeight: 0 or 1")
-    stopped: bool = Field(description="an operator has stopped its cluster service")
+    stopped: bool = Field(description="an operator has stopped the node's cluster service")
     draining: bool
     paused: bool
     validation: LastValidation | None = Field(
-        description="the last one before the node was taken in; null: there was none"
+        description="the last validation before the node joined; null if there was none"
     )
-    migration_rate_bytes_per_s: int = Field(description="of all its migrations; 0: no limit")
+    migration_rate_bytes_per_s: int = Field(
+        description="limit for all of the node's migrations; 0 for none"
+    )
     connected: bool
     incarnation: str | None
     memory_bytes: int
-    memory_free_bytes: int = Field(description="what VMs may still have, kept images included")
-    memory_kept_bytes: int = Field(description="images of VMs that left; they give way to VMs")
+    memory_free_bytes: int = Field(description="memory available for VMs, including cached images")
+    memory_kept_bytes: int = Field(
+        description="cached memory images of VMs that left; evicted when VMs need the space"
+    )
     lease_s: float | None
-    silent_s: float | None = Field(description="since it last reported; null: nobody listens")
+    silent_s: float | None = Field(
+        description="time since the node last reported; null if it is not connected"
+    )
     tracker: str | None
     processor: Processor | None
     addresses: dict[str, str]
@@ -155,20 +163,20 @@ class Interface(Answered):
 
 class Network(NetworkInStatus):
     auto_metric: bool
-    gateway: bool = Field(description="its subnet has a default gateway")
-    csv: bool = Field(description="it carries cluster and CSV traffic now")
+    gateway: bool = Field(description="the subnet has a default gateway")
+    csv: bool = Field(description="the network currently carries cluster and CSV traffic")
     migration_rate_bytes_per_s: int = Field(
-        description="of all migrations of one node on it; 0: no limit"
+        description="limit for all migrations of one node on this network; 0 for none"
     )
     interfaces: list[Interface]
 
 
 class MigrationNetworks(Answered):
-    order: list[str] = Field(description="as it was set; empty leaves it to the default rule")
+    order: list[str] = Field(description="the configured order; empty for the default")
     exclude: list[str]
-    effective: list[str] = Field(description="what a migration tries, the first to try first")
-    warnings: list[str] = Field(description="a sentence for each")
-    warning: str = Field(description="all of them together")
+    effective: list[str] = Field(description="the networks that a migration tries, in order")
+    warnings: list[str] = Field(description="one sentence per warning")
+    warning: str = Field(description="all warnings joined into one string")
 
 
 class GroupInStatus(Answered):
@@ -185,29 +193,30 @@ class Resource(Answered):
     depends_on: list[str]
     group: str
     owner: str
-    settings: dict[str, int | str | list[str]] = Field(description="by their names in the field")
+    settings: dict[str, int | str | list[str]] = Field(description="by their Windows names")
     possible_owners: list[str]
-    restarts: int = Field(description="in the present RestartPeriod")
-    reason: str = Field(description="why it failed, or waits")
+    restarts: int = Field(description="in the current RestartPeriod")
+    reason: str = Field(description="why it failed or is waiting")
 
 
 class Group(GroupInStatus):
     resources: list[Resource] = Field(description="in the order in which they come online")
-    settings: dict[str, int | str | list[str]] = Field(description="by their names in the field")
+    settings: dict[str, int | str | list[str]] = Field(description="by their Windows names")
     preferred_owners: list[str]
-    reason: str = Field(description="why it failed, or waits")
-    moving_to: str | None = Field(description="where it starts once it has stopped")
-    failovers: int = Field(description="in the present FailoverPeriod")
+    reason: str = Field(description="why it failed or is waiting")
+    moving_to: str | None = Field(description="the node on which it starts after it has stopped")
+    failovers: int = Field(description="in the current FailoverPeriod")
     failover_limit: int
-    retry_at: float | None = Field(description="when a failed group is tried again")
+    retry_at: float | None = Field(description="when a failed group is retried")
 
 
 class Moved(Group):
-    """The group, and where it is going."""
+    """A group and the node to which it is moving."""
 
     node: str
     how: str = Field(
-        description="saved: it goes on there; cold: it starts anew; at rest: it was not running"
+        description="saved: resumes from its saved state; cold: boots again; at rest: was not "
+        "running"
     )
 
 
@@ -232,11 +241,11 @@ class Volume(VolumeInStatus):
     free_bytes: int | None
     redirected: bool = Field(description="an operator has turned on redirected access")
     maintenance: bool
-    vms: list[str] = Field(description="that have files there")
-    being_removed: list[str] = Field(description="deleted VMs whose files have still to go")
+    vms: list[str] = Field(description="VMs that have files on the volume")
+    being_removed: list[str] = Field(description="deleted VMs whose files are not removed yet")
     nodes: list[VolumeOnNode]
     moving_to: str | None
-    reason: str = Field(description="why it is not online, or was not")
+    reason: str = Field(description="why it is or was not online")
 
 
 class DiskPaths(Answered):
@@ -247,8 +256,8 @@ class DiskPaths(Answered):
 
 
 class Disk(Answered):
-    name: str = Field(description="of its resource; empty for one that is not clustered")
-    id: str = Field(description="of the LUN")
+    name: str = Field(description="the resource name; empty if the disk is not clustered")
+    id: str = Field(description="the id of the LUN")
     clustered: bool
     state: str
     role: str
@@ -259,14 +268,18 @@ class Disk(Answered):
     maintenance: bool
     content: str = Field(description="blank, ours, foreign, damaged or unknown")
     paths: list[DiskPaths]
-    registered: list[str] = Field(description="lives that were granted the disk")
-    to_be_fenced: list[str] = Field(description="lives whose keys must go before anything moves")
+    registered: list[str] = Field(
+        description="node incarnations that were granted access to the disk"
+    )
+    to_be_fenced: list[str] = Field(
+        description="node incarnations that must be fenced before the disk can move"
+    )
     moving_to: str | None
-    reason: str = Field(description="why it is not online, or was not")
+    reason: str = Field(description="why it is or was not online")
 
 
 class Named(Answered):
-    """What it was done to."""
+    """The disk or volume that the operation applied to."""
 
     disk: str = ""
     volume: str = ""
@@ -277,7 +290,7 @@ class Checked(Answered):
     epoch: int
     files: int
     sound: bool
-    findings: list[str] = Field(description="a sentence for each")
+    findings: list[str] = Field(description="one sentence per finding")
 
 
 class VmDisk(Answered):
@@ -294,17 +307,17 @@ class Waiting(Answered):
 class Status(Answered):
     cluster: str | None
     cluster_id: str | None
-    leader: str | None = Field(description="null while this coordinator decides nothing")
-    waiting: str = Field(description="why nothing is decided now; empty when it is")
+    leader: str | None = Field(description="null while this coordinator is not leading")
+    waiting: str = Field(description="why this coordinator is not leading; empty if it is")
     term: int
     quorum: Quorum
     nodes: list[NodeInStatus]
     networks: list[NetworkInStatus]
     groups: list[GroupInStatus]
     volumes: list[VolumeInStatus]
-    waits: list[Waiting] = Field(description="groups that ought to run and have no place")
-    leader_api: str | None = Field(description="where the leader is asked, if it is another one")
-    followers: list[str] = Field(description="coordinators that are known to stand by")
+    waits: list[Waiting] = Field(description="groups that should be running but cannot be placed")
+    leader_api: str | None = Field(description="the leader's API URL, if another coordinator leads")
+    followers: list[str] = Field(description="known standby coordinators")
     available: list[str] = Field(description="connected nodes that belong to no cluster")
     view: dict[str, Any] | None
 
@@ -313,9 +326,11 @@ class StorageMove(Answered):
     move: int
     to: str
     state: str = Field(
-        description="Copying, Switched, Aborted, or Closed once the node lives by it"
+        description="Copying, Switched, Aborted, or Closed once the node has applied the decision"
     )
-    outcome: Outcome | None = Field(description="completed, failed or cancelled; null: undecided")
+    outcome: Outcome | None = Field(
+        description="completed, failed or cancelled; null while undecided"
+    )
     reason: str
     copied_bytes: int
     total_bytes: int
@@ -326,8 +341,10 @@ class Transfer(Answered):
     transfer: int
     kind: str = Field(description="export or import")
     folder: str
-    node: str = Field(description="which copies, and has that folder")
-    outcome: Outcome | None = Field(description="completed, failed or cancelled; null: under way")
+    node: str = Field(description="the node that has the folder and does the copying")
+    outcome: Outcome | None = Field(
+        description="completed, failed or cancelled; null while in progress"
+    )
     reason: str
     copied_bytes: int
     total_bytes: int
@@ -351,26 +368,30 @@ class Vm(Answered):
     epoch: int
     memory_bytes: int
     workload: str
-    disks: list[VmDisk] = Field(description="its virtual disks on shared volumes")
-    home: str = Field(description="the volume of its configuration; empty: on none")
-    compatible: bool = Field(description="it uses only what all processors of a maker have")
-    processor: Processor | None = Field(description="what its guest was given; null: it is off")
-    switch: str = Field(description="the virtual switch that it is on; empty: on none")
-    address: str = Field(description="where clients find its guest; empty: it answers none")
-    proxied: bool = Field(description="the TCP of its clients ends at the lab's relay")
-    shared_storage: bool = Field(description="it can start on another node with its files")
+    disks: list[VmDisk] = Field(description="virtual disks on shared volumes")
+    home: str = Field(description="the volume that holds the VM's configuration; empty for none")
+    compatible: bool = Field(description="limited to the features common to a vendor's processors")
+    processor: Processor | None = Field(
+        description="the processor presented to the guest; null if the VM is off"
+    )
+    switch: str = Field(description="the VM's virtual switch; empty for none")
+    address: str = Field(
+        description="the address at which clients reach the guest; empty if it serves none"
+    )
+    proxied: bool = Field(description="clients' TCP connections terminate at the lab's relay")
+    shared_storage: bool = Field(description="the VM's files are available to other nodes")
     fill: str
     seed: int
-    steps: int = Field(description="what the guest has done so far")
+    steps: int = Field(description="workload steps completed by the guest")
     dirty_bytes_per_s: float
     running: bool
     holds: list[str]
     wish: str
     attempt: int | None
-    reason: str = Field(description="why it failed, or waits")
-    saved: bool = Field(description="it goes on with the memory that it had when it was saved")
-    storage_move: StorageMove | None = Field(None, description="the newest move of its files")
-    transfer: Transfer | None = Field(None, description="its newest export, or its import")
+    reason: str = Field(description="why it failed or is waiting")
+    saved: bool = Field(description="the VM resumes from a saved state when it starts")
+    storage_move: StorageMove | None = Field(None, description="the latest storage move")
+    transfer: Transfer | None = Field(None, description="the latest export, or the import")
 
 
 class LogEvent(Answered):
@@ -386,7 +407,7 @@ class LogEvent(Answered):
     incarnation: str | None
     vm: str | None
     attempt: int | None
-    since: float | None = Field(None, description="when a node that is lost was last heard")
+    since: float | None = Field(None, description="for a lost node, when it last reported")
 
 
 class Asked(Answered):
@@ -403,9 +424,9 @@ class VmNamed(Answered):
 
 class Problem(Answered):
     code: str
-    message: str = Field(description="one sentence: what is wrong, and what would be right")
+    message: str = Field(description="one sentence with the cause and the remedy")
 
 
 class Error(Answered):
     error: Problem
-    record: Attempt | None = Field(None, description="of a migration that was refused")
+    record: Attempt | None = Field(None, description="the record of a refused migration")

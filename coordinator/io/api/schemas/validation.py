@@ -1,4 +1,4 @@
-"""What operators may send over HTTP to have nodes validated, and what comes back."""
+"""Request and response models of cluster validation."""
 
 from typing import Annotated
 
@@ -15,14 +15,14 @@ TestNames = Annotated[
 
 class ValidateBody(Body):
     nodes: Annotated[list[Name], Field(max_length=NODES_MAX)] = Field(
-        [], description="a list of the names of nodes; without it all of the cluster are tested"
+        [], description="a list of node names (default: all nodes of the cluster)"
     )
     include: TestNames = Field(
-        [], description="a list of the names of tests and categories; without it all are run"
+        [], description="a list of tests and categories to run (default: all)"
     )
-    ignore: TestNames = Field([], description="a list of the names of tests and categories")
+    ignore: TestNames = Field([], description="a list of tests and categories to skip")
     report: Annotated[str, Field(max_length=NAME_CHARS_MAX)] = Field(
-        "", description="what the report is called, up to 64 characters; without it by the time"
+        "", description="a report name of up to 64 characters (default: based on the current time)"
     )
 
 
@@ -64,9 +64,9 @@ class CategoryResult(Answered):
 
 class ValidationShort(Answered):
     validation: int
-    report: str = Field(description="its name")
+    report: str = Field(description="the name of the report")
     state: str = Field(description="Running, Completed or Canceled")
-    doing: str = Field(description="what it does at this moment")
+    doing: str = Field(description="the step in progress")
     nodes: list[str]
     begun_at: float
     ended_at: float | None
@@ -76,8 +76,8 @@ class ValidationShort(Answered):
     )
     sentence: str
     categories: list[CategoryResult]
-    total: int = Field(description="how many tests were selected")
-    tested: int = Field(description="how many of them have a result")
+    total: int = Field(description="number of selected tests")
+    tested: int = Field(description="number of selected tests that have a result")
 
 
 class Validation(ValidationShort):
@@ -85,5 +85,5 @@ class Validation(ValidationShort):
 
 
 class Report(Answered):
-    report: str = Field(description="its name")
-    html: str = Field(description="one page with all that it needs")
+    report: str = Field(description="the name of the report")
+    html: str = Field(description="a self-contained HTML page")

@@ -1,4 +1,4 @@
-"""What is answered over HTTP to the question why."""
+"""Response models of `hvlab why`."""
 
 from pydantic import Field
 
@@ -7,31 +7,35 @@ from coordinator.io.api.schemas.base import Answered
 
 class Evidence(Answered):
     text: str
-    at: float | None = Field(description="of a line of the event log")
-    event: int | None = Field(description="the id of that line")
+    at: float | None = Field(description="the time of the event, if the evidence is one")
+    event: int | None = Field(description="the id of that event")
 
 
 class Cause(Answered):
-    code: str = Field(description="the same for the same kind of cause")
+    code: str = Field(description="a stable identifier for the kind of cause")
     sentence: str
-    seconds: float | None = Field(description="of the time that is explained; null: it is none")
-    share: float | None = Field(description="of that time; the shares of an answer add up to 1")
+    seconds: float | None = Field(
+        description="time attributed to this cause; null if the answer is not about a duration"
+    )
+    share: float | None = Field(
+        description="fraction of the total time; the shares of an answer add up to 1"
+    )
     evidence: list[Evidence]
 
 
 class Answer(Answered):
     about: str = Field(
-        description="outcome, total, blackout or forecast of an attempt; state, place or downtime"
-        " of a VM"
+        description="outcome, total, blackout or forecast for an attempt; state, place or "
+        "downtime for a VM"
     )
     sentence: str
     seconds: float | None
-    causes: list[Cause] = Field(description="the weightiest first")
-    unrecorded: list[str] = Field(description="what no record tells")
+    causes: list[Cause] = Field(description="largest first")
+    unrecorded: list[str] = Field(description="relevant facts that were not recorded")
 
 
 class Why(Answered):
     vm: str
-    attempt: int | None = Field(description="the one in question, or the newest of the VM")
+    attempt: int | None = Field(description="the requested attempt, or the VM's latest")
     sentence: str
     answers: list[Answer]

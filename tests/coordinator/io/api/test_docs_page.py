@@ -25,7 +25,7 @@ def test_text_of_the_document_is_escaped_and_schemas_are_linked():
 
     assert "<script" not in page
     assert "<h1>&#34;&gt;&lt;script&gt;</h1>" in page
-    assert '<td>a list of <a href="#Vm">Vm</a></td>' in page
+    assert '<td>array of <a href="#Vm">Vm</a></td>' in page
 
 
 def test_coordinator_starts_without_importing_jinja2():

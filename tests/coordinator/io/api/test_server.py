@@ -199,33 +199,33 @@ async def test_the_log_tells_the_newest_or_what_follows_an_event() -> None:
 @pytest.mark.parametrize(
     ("path", "body", "wrong"),
     [
-        ("/vms", {"memory": "1GiB"}, "'name' is missing"),
-        ("/vms", {"name": "a"}, "'memory' is missing"),
-        ("/vms", {"name": 7, "memory": "1GiB"}, "'name' is wrong"),
-        ("/vms", {"name": "", "memory": "1GiB"}, "'name' is wrong"),
-        ("/vms", {"name": "a b", "memory": "1MiB"}, "no name for a VM"),
-        ("/vms", {"name": "a", "memory": "1Gib"}, "'1Gib' is no size"),
-        ("/vms", {"name": "a", "memory": "-1GiB"}, "below zero"),
+        ("/vms", {"memory": "1GiB"}, "Missing field 'name'"),
+        ("/vms", {"name": "a"}, "Missing field 'memory'"),
+        ("/vms", {"name": 7, "memory": "1GiB"}, "Invalid field 'name'"),
+        ("/vms", {"name": "", "memory": "1GiB"}, "Invalid field 'name'"),
+        ("/vms", {"name": "a b", "memory": "1MiB"}, "Invalid VM name"),
+        ("/vms", {"name": "a", "memory": "1Gib"}, "invalid size '1Gib'"),
+        ("/vms", {"name": "a", "memory": "-1GiB"}, "must not be negative"),
         ("/vms", {"name": "a", "memory": 0}, "cannot have 0 bytes"),
         ("/vms", {"name": "a", "memory": -4096}, "cannot have -4096 bytes"),
-        ("/vms", {"name": "a", "memory": 4097}, "no multiple of the page"),
+        ("/vms", {"name": "a", "memory": 4097}, "not a multiple of the page"),
         ("/vms", {"name": "a", "memory": "1TiB"}, "the largest has"),
-        ("/vms", {"name": "a", "memory": True}, "'memory' is wrong"),
-        ("/vms", {"name": "a", "memory": 4096.5}, "'memory' is wrong"),
-        ("/vms", {"name": "a", "memory": "1MiB", "size": 1}, "no field 'size'"),
-        ("/vms", {"name": "a", "memory": "1MiB", "workload": "busy"}, "no workload 'busy'"),
-        ("/vms", {"name": "a", "memory": "1MiB", "workload": 5}, "'workload' is wrong"),
+        ("/vms", {"name": "a", "memory": True}, "Invalid field 'memory'"),
+        ("/vms", {"name": "a", "memory": 4096.5}, "Invalid field 'memory'"),
+        ("/vms", {"name": "a", "memory": "1MiB", "size": 1}, "Unknown field 'size'"),
+        ("/vms", {"name": "a", "memory": "1MiB", "workload": "busy"}, "unknown workload 'busy'"),
+        ("/vms", {"name": "a", "memory": "1MiB", "workload": 5}, "Invalid field 'workload'"),
         ("/vms", {"name": "a", "memory": "1MiB", "fill": "ones"}, "random, files, text or zero"),
-        ("/vms", {"name": "a", "memory": "1MiB", "seed": -1}, "'seed' is wrong"),
+        ("/vms", {"name": "a", "memory": "1MiB", "seed": -1}, "Invalid field 'seed'"),
         ("/vms", {"name": "a", "memory": "1MiB", "start": "yes"}, "true or false"),
         ("/vms", ["a"], "JSON object with name, memory"),
         ("/vms/a/migrate", {"verify": "some"}, "off, sampled or full"),
-        ("/vms/a/migrate", {"target": "node2"}, "no field 'target'"),
-        ("/cluster", {"name": "lab", "nodes": []}, "'nodes' is wrong"),
-        ("/cluster", {"name": "lab", "nodes": ["a", 5]}, "'nodes', item 1, is wrong"),
-        ("/cluster", {"name": "x", "nodes": ["a"], "delay_s": 0}, "'delay_s' is wrong"),
-        ("/nodes/node1/pause", {"drain": 1}, "'drain' is wrong"),
-        ("/vms/a/start", {"now": True}, "no field 'now' here: there is no field at all"),
+        ("/vms/a/migrate", {"target": "node2"}, "Unknown field 'target'"),
+        ("/cluster", {"name": "lab", "nodes": []}, "Invalid field 'nodes'"),
+        ("/cluster", {"name": "lab", "nodes": ["a", 5]}, "Invalid field 'nodes', item 1"),
+        ("/cluster", {"name": "x", "nodes": ["a"], "delay_s": 0}, "Invalid field 'delay_s'"),
+        ("/nodes/node1/pause", {"drain": 1}, "Invalid field 'drain'"),
+        ("/vms/a/start", {"now": True}, "Unknown field 'now': expected no fields"),
     ],
 )
 async def test_a_wrong_body_is_one_sentence_that_names_the_field(
@@ -250,22 +250,22 @@ async def test_a_body_that_is_not_json_is_said_to_be_none(body: str) -> None:
         status, said = await bench.call("POST", "/vms", data=body, headers=headers)
 
     assert status == 422
-    assert "is not JSON" in said["error"]["message"]
+    assert "is not valid JSON" in said["error"]["message"]
 
 
 @pytest.mark.parametrize(
     ("path", "wrong"),
     [
-        ("/log?after=-1", "'after' is wrong"),
-        ("/log?limit=0", "'limit' is wrong"),
-        ("/log?limit=x", "'limit' is wrong"),
-        ("/log?sinse=1", "no field 'sinse'"),
-        ("/log?since=yesterday", "'since' is wrong"),
-        ("/log?until=inf", "'until' is wrong"),
-        ("/log?level=bad", "'level' is wrong"),
-        ("/log?id=1135,x", "'id' is wrong"),
-        ("/events?after=x", "'after' is wrong"),
-        ("/status?x=1", "takes no parameters"),
+        ("/log?after=-1", "Invalid field 'after'"),
+        ("/log?limit=0", "Invalid field 'limit'"),
+        ("/log?limit=x", "Invalid field 'limit'"),
+        ("/log?sinse=1", "Unknown field 'sinse'"),
+        ("/log?since=yesterday", "Invalid field 'since'"),
+        ("/log?until=inf", "Invalid field 'until'"),
+        ("/log?level=bad", "Invalid field 'level'"),
+        ("/log?id=1135,x", "Invalid field 'id'"),
+        ("/events?after=x", "Invalid field 'after'"),
+        ("/status?x=1", "takes no query parameters"),
     ],
 )
 async def test_a_wrong_query_is_one_sentence(path: str, wrong: str) -> None:

@@ -62,10 +62,10 @@ async def test_several_properties_are_set_at_once_and_shown() -> None:
         ({"AddEvictDelay": 601}, 422, "600"),
         ({"SameSubnetDelay": "fast"}, 422, "SameSubnetDelay"),
         ({"SameSubnetDelay": 500, "SameSubnetThreshold": 1}, 422, "SameSubnetThreshold"),
-        ({"SameSubnetDelay": 500.5}, 422, "'SameSubnetDelay' is wrong"),
-        ({"SameSubnetDelay": True}, 422, "'SameSubnetDelay' is wrong"),
-        ({"SameSubnetDelay": None}, 422, "'SameSubnetDelay' is wrong"),
-        ({"SameSubnetDelay": [500]}, 422, "a whole number or a text"),
+        ({"SameSubnetDelay": 500.5}, 422, "Invalid value for 'SameSubnetDelay'"),
+        ({"SameSubnetDelay": True}, 422, "Invalid value for 'SameSubnetDelay'"),
+        ({"SameSubnetDelay": None}, 422, "Invalid value for 'SameSubnetDelay'"),
+        ({"SameSubnetDelay": [500]}, 422, "an integer or a string"),
         ({"NoSuchThing": 1}, 404, "NoSuchThing"),
         ({"FixQuorum": 1}, 409, "FixQuorum"),
         ({}, 422, "at least one name and its value"),
@@ -97,7 +97,7 @@ async def test_quorum_shows_every_voter_and_what_may_fail() -> None:
 
     check_shape(responses.QuorumInFull, quorum)
     assert (quorum["mode"], quorum["votes"], quorum["needed"]) == ("NodeMajority", 3, 2)
-    assert (quorum["may_fail"], quorum["outlook"]) == (1, "It can lose 1 more vote.")
+    assert (quorum["may_fail"], quorum["outlook"]) == (1, "The cluster can lose 1 more vote.")
     assert [(v["name"], v["votes"], v["counted"]) for v in quorum["nodes"]] == [
         *(("node1", 1, True), ("node2", 1, True), ("node3", 1, True)),
     ]
@@ -146,16 +146,16 @@ async def test_a_vote_is_taken_and_given_back() -> None:
             *(422, "ClusterStorage"),
         ),
         ({"mode": "Majority"}, 422, "NodeMajority, NodeAndDiskMajority"),
-        ({}, 422, "'mode' is missing"),
-        ({"mode": "DiskOnly", "witness": {"path": "/w"}}, 422, "'witness.kind' is missing"),
+        ({}, 422, "Missing field 'mode'"),
+        ({"mode": "DiskOnly", "witness": {"path": "/w"}}, 422, "Missing field 'witness.kind'"),
         ({"mode": "DiskOnly", "witness": {"kind": "Tape", "path": "/w"}}, 422, "Disk or FileShare"),
         ({"mode": "DiskOnly", "witness": {"kind": "Disk", "path": ""}}, 422, "'witness.path'"),
         ({"mode": "DiskOnly", "witness": {"kind": "Disk", "size": 1}}, 422, "'witness.path'"),
         (
             {"mode": "DiskOnly", "witness": {"kind": "Disk", "path": "/w", "size": 1}},
-            *(422, "no field 'size' here: there is name, kind, path"),
+            *(422, "Unknown field 'size': expected name, kind, path"),
         ),
-        ({"mode": "DiskOnly", "witness": "/w"}, 422, "'witness' is wrong"),
+        ({"mode": "DiskOnly", "witness": "/w"}, 422, "Invalid field 'witness'"),
     ],
 )
 async def test_a_mode_and_its_witness_must_fit(body: Any, status: int, wrong: str) -> None:
@@ -194,11 +194,11 @@ async def test_a_cluster_is_formed_with_a_witness_and_a_personality(tmp_path: Pa
 @pytest.mark.parametrize(
     ("body", "status", "wrong"),
     [
-        ({"nodes": ["node1"]}, 422, "'oath' is missing"),
-        ({"nodes": ["node1"], "oath": "yes"}, 422, "'oath' is wrong"),
-        ({"nodes": [], "oath": True}, 422, "'nodes' is wrong"),
-        ({"oath": True}, 422, "'nodes' is missing"),
-        ({"nodes": ["node1"], "oath": True}, 409, "has its quorum"),
+        ({"nodes": ["node1"]}, 422, "Missing field 'oath'"),
+        ({"nodes": ["node1"], "oath": "yes"}, 422, "Invalid field 'oath'"),
+        ({"nodes": [], "oath": True}, 422, "Invalid field 'nodes'"),
+        ({"oath": True}, 422, "Missing field 'nodes'"),
+        ({"nodes": ["node1"], "oath": True}, 409, "already has quorum"),
     ],
 )
 async def test_force_needs_nodes_and_an_oath_and_a_lost_quorum(

@@ -50,10 +50,10 @@ async def test_ways_are_turned_on_one_by_one() -> None:
 
 
 WRONG: tuple[tuple[Any, str], ...] = (
-    ({"failover_clustering": "yes"}, "'failover_clustering' is wrong"),
-    ({"remote_management": {"Telnet": True}}, "'remote_management' is wrong"),
-    ({"remote_management": {"MMC": 1}}, "'remote_management' is wrong"),
-    ({"edition": "Enterprise"}, "There is no field 'edition' here"),
+    ({"failover_clustering": "yes"}, "Invalid field 'failover_clustering'"),
+    ({"remote_management": {"Telnet": True}}, "Invalid field 'remote_management'"),
+    ({"remote_management": {"MMC": 1}}, "Invalid field 'remote_management'"),
+    ({"edition": "Enterprise"}, "Unknown field 'edition'"),
 )
 
 

@@ -40,9 +40,9 @@ async def test_every_choice_is_made_in_the_words_of_people_and_shown_in_bytes_an
         ({"streams": 17}, "streams is 17; it must be 1 to 16."),
         ({"streams": 10**30}, "streams"),
         ({"rate": "5"}, "at least 1000000"),
-        ({"rate": "fast"}, "write it like 50MB/s"),
-        ({"delta": "-1MiB"}, "below zero"),
-        ({"downtime": "soon"}, "write it like 20ms"),
+        ({"rate": "fast"}, "such as 50MB/s"),
+        ({"delta": "-1MiB"}, "must not be negative"),
+        ({"downtime": "soon"}, "such as 20ms"),
         ({"downtime": 4000}, "0 to 3600"),
         ({"compress": "gzip"}, "off, auto or zstd"),
         ({"priority": "highest"}, "high, medium or low"),
@@ -71,7 +71,7 @@ async def test_one_that_waits_is_shown_and_can_be_cancelled() -> None:
         waits = await bench.get(path)
 
         assert (status, waits["state"], waits["live"]) == (202, "Queued", None)
-        assert "node2 takes part in migration attempt 1" in waits["reason"]
+        assert "node2 is busy with migration attempt 1" in waits["reason"]
         assert (await bench.post(f"{path}/cancel"))[0] == 202
         assert (await bench.get(path))["outcome"] == "cancelled"
 

@@ -50,9 +50,9 @@ async def test_what_does_not_exist_or_does_not_run_is_one_sentence() -> None:
         for method, path, body, status, wrong in (
             ("GET", "/validations/9", None, 404, "no validation '9'"),
             ("GET", "/validations/x/report", None, 404, "no validation 'x'"),
-            ("POST", "/validations/1/cancel", None, 409, "no validation 1 that runs"),
+            ("POST", "/validations/1/cancel", None, 409, "Validation 1 is not running"),
             ("POST", "/validations", {"include": ["Netwrok"]}, 422, "did you mean 'Network'?"),
-            ("POST", "/validations", {"nodes": "node1"}, 422, "'nodes' is wrong"),
+            ("POST", "/validations", {"nodes": "node1"}, 422, "Invalid field 'nodes'"),
         ):
             got, said = await bench.call(method, path, json=body)
             assert (got, wrong in said["error"]["message"]) == (status, True), said

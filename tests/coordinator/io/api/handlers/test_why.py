@@ -31,4 +31,4 @@ async def test_what_is_not_there_is_one_sentence(path: str) -> None:
 
         status, said = await bench.call("GET", f"{path}/why")
 
-    assert (status, "name one that exists." in said["error"]["message"]) == (404, True)
+    assert (status, repr(path.rpartition("/")[2]) in said["error"]["message"]) == (404, True)
