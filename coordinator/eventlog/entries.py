@@ -1,4 +1,7 @@
-"""The event log: ids and levels of the field, sentences of our own."""
+"""Event log entries.
+
+Ids and levels follow Windows where it has a matching event; the texts are hvlab's.
+"""
 
 from dataclasses import dataclass
 from typing import Any
@@ -15,12 +18,12 @@ from protocol.names import (
     VolumeName,
     VoteConfig,
 )
-from protocol.units import exact_size
+from protocol.units import exact_size, format_size, plural
 
 
 @dataclass(frozen=True, slots=True)
 class LogEntry:
-    """One line of the log, without the time and the term, which it gets when it is written."""
+    """One event. The time and the term are added when it is written."""
 
     id: int
     level: str
@@ -31,7 +34,7 @@ class LogEntry:
     incarnation: Incarnation | None = None
     attempt: AttemptId | None = None
     since: float | None = None
-    """When what it tells of had begun at the earliest, by the wall clock."""
+    """The earliest wall-clock time at which the reported condition may have started."""
 
     def data(self, at: float, term: Term) -> dict[str, Any]:
         return {
@@ -51,17 +54,17 @@ class LogEntry:
 
 
 def cluster_formed(name: str, nodes: tuple[NodeName, ...], validated: str) -> LogEntry:
-    text = f"The cluster {name} was formed of {', '.join(nodes)}. {validated}"
+    text = f"Cluster {name} was formed with {', '.join(nodes)}. {validated}"
     return LogEntry(1061, "info", text)
 
 
 def cluster_removed(name: str, nodes: tuple[NodeName, ...]) -> LogEntry:
-    text = f"The cluster {name} was removed; {', '.join(nodes)} belong to none."
+    text = f"Cluster {name} was removed. Nodes released: {', '.join(nodes)}."
     return LogEntry(9005, "warning", text)
 
 
 def leader_began(leader: str, term: Term) -> LogEntry:
-    return LogEntry(9001, "info", f"Coordinator {leader} leads under term {term}.")
+    return LogEntry(9001, "info", f"Coordinator {leader} became the leader in term {term}.")
 
 
 def node_configured(node: NodeName, validated: str) -> LogEntry:
@@ -70,7 +73,7 @@ def node_configured(node: NodeName, validated: str) -> LogEntry:
 
 
 def nodes_validated(nodes: tuple[NodeName, ...], report: str, result: str) -> LogEntry:
-    text = f"{', '.join(nodes)} were validated with the result {result}: {report}."
+    text = f"Validation of {', '.join(nodes)} ended with the result {result}: {report}."
     return LogEntry(9003, "info", text)
 
 
@@ -93,8 +96,8 @@ def node_removed(
 
 def quorum_lost(present: int, needed: int, total: int) -> LogEntry:
     text = (
-        f"Quorum was lost for a while: {present} of {total} votes were heard and {needed} are"
-        " needed. Decisions waited; guests ran on where they had a lease."
+        f"Quorum was temporarily lost: {present} of {total} votes present, {needed} needed. "
+        "Cluster changes were suspended; guests kept running on nodes that had a lease."
     )
     return LogEntry(1177, "critical", text)
 
@@ -106,8 +109,8 @@ def quorum_changed(mode: str, witness: str | None) -> LogEntry:
 
 def witness_wanting(nodes: int) -> LogEntry:
     text = (
-        f"The cluster has an even number of nodes ({nodes}) and no witness: half of them cannot"
-        " run without the other half. Configure a disk or file share witness."
+        f"The cluster has an even number of nodes ({nodes}) and no witness, so it loses quorum if "
+        "half of them fail. Configure a disk or file share witness."
     )
     return LogEntry(9011, "warning", text)
 
@@ -117,13 +120,14 @@ def witness_misplaced(witness: str, reason: str) -> LogEntry:
 
 
 def witness_taken(witness: str, node: NodeName) -> LogEntry:
-    return LogEntry(
-        9012, "info", f"Node {node} holds the witness {witness} and carries its vote.", node
-    )
+    return LogEntry(9012, "info", f"Node {node} holds the witness {witness} and its vote.", node)
 
 
 def witness_failed(witness: str, reason: str) -> LogEntry:
-    text = f"The witness {witness} has no holder: {reason}. Its vote does not count meanwhile."
+    text = (
+        f"The witness {witness} has no holder: {reason}. Its vote does not count until a node "
+        "holds it."
+    )
     return LogEntry(1558, "warning", text)
 
 
@@ -139,13 +143,15 @@ def node_weighed(node: NodeName, weight: int) -> LogEntry:
 def votes_dealt(config: VoteConfig) -> LogEntry:
     voters = ", ".join(node for node, votes in config.votes if votes) or "no node"
     witness = " and the witness" if config.witness_votes else ""
-    return LogEntry(9014, "info", f"Votes follow who is up: {voters}{witness} vote from now on.")
+    return LogEntry(
+        9014, "info", f"Dynamic quorum adjusted the votes. Now voting: {voters}{witness}."
+    )
 
 
 def store_is_stale(missing: tuple[NodeName, ...]) -> LogEntry:
     text = (
-        "The store is older than what nodes or the witness remember, so nothing was decided before"
-        f" every node was heard; still missing: {', '.join(missing) or 'none'}."
+        "The store is older than the state on the nodes or the witness, so cluster changes wait "
+        f"until every node has reported. Still missing: {', '.join(missing) or 'none'}."
     )
     return LogEntry(1561, "critical", text)
 
@@ -157,43 +163,44 @@ def copy_not_kept(node: NodeName, reason: str) -> LogEntry:
 
 def database_waits(missing: tuple[NodeName, ...]) -> LogEntry:
     text = (
-        "The disk witness has a copy of the cluster database that this store has lost. It is put"
-        f" back once every node of it was heard; still missing: {', '.join(missing)}."
+        "The disk witness has a copy of the cluster database that this store has lost. It will "
+        f"be restored when all of its nodes have reported. Still missing: {', '.join(missing)}."
     )
     return LogEntry(1561, "critical", text)
 
 
 def copy_is_useless(reason: str) -> LogEntry:
-    text = f"The copy of the cluster database on the disk witness was not put back: {reason}."
+    text = f"The cluster database was not restored from the disk witness: {reason}."
     return LogEntry(1561, "critical", text)
 
 
 def database_put_back(term: Term, revision: int, rows: int) -> LogEntry:
     text = (
-        f"The cluster database was put back from the copy on the disk witness: {rows} rows, as"
-        f" revision {revision} of term {term} had them."
+        f"The cluster database was restored from the disk witness: {plural(rows, 'row')} at "
+        f"revision {revision} of term {term}."
     )
     return LogEntry(9017, "warning", text)
 
 
 def quorum_forced(nodes: tuple[NodeName, ...]) -> LogEntry:
     text = (
-        f"The cluster was forced to run without a quorum on {', '.join(nodes)}: an operator has"
-        " sworn that no other node runs anything. What the others decided meanwhile is lost."
+        f"The cluster was forced to run without quorum on {', '.join(nodes)}: an operator "
+        "confirmed that no other node is running anything. Changes made by the other nodes in "
+        "the meantime are lost."
     )
     return LogEntry(9015, "critical", text)
 
 
 def force_ended() -> LogEntry:
     return LogEntry(
-        9016, "info", "Enough nodes are back: the cluster runs by its own quorum again."
+        9016, "info", "Forced quorum has ended: enough nodes are back for a normal quorum."
     )
 
 
 def node_paused(node: NodeName, draining: bool) -> LogEntry:
     text = f"Node {node} was paused: it accepts no groups."
     if draining:
-        text = f"Node {node} was paused and is being drained: its VMs move away."
+        text = f"Node {node} was paused and is being drained of its VMs."
     return LogEntry(9020, "info", text, node)
 
 
@@ -218,7 +225,7 @@ def node_left(node: NodeName, incarnation: Incarnation, view: ViewNumber, reason
 
 
 def node_evicted(node: NodeName) -> LogEntry:
-    text = f"Node {node} was evicted from the cluster and has no vote any more."
+    text = f"Node {node} was evicted from the cluster and no longer has a vote."
     return LogEntry(1011, "warning", text, node)
 
 
@@ -230,26 +237,26 @@ def drain_ended(node: NodeName, left: tuple[VmName, ...]) -> LogEntry:
 
 
 def node_limited(node: NodeName, rate_bytes_per_s: int) -> LogEntry:
-    text = f"An operator has set node {node}: its migrations {rate_words(rate_bytes_per_s)}."
+    text = f"An operator changed node {node}: its migrations {rate_words(rate_bytes_per_s)}."
     return LogEntry(9052, "info", text, node)
 
 
 def rate_words(rate_bytes_per_s: int) -> str:
     if not rate_bytes_per_s:
-        return "have no limit"
-    return f"send at most {exact_size(rate_bytes_per_s)}/s"
+        return "have no rate limit"
+    return f"are limited to {exact_size(rate_bytes_per_s)}/s"
 
 
 def group_created(vm: VmName, node: NodeName) -> LogEntry:
-    return LogEntry(9030, "info", f"The group {vm} with its two resources was created.", node, vm)
+    return LogEntry(9030, "info", f"Group {vm} was created with its two resources.", node, vm)
 
 
 def group_deleted(vm: VmName, node: NodeName) -> LogEntry:
-    return LogEntry(9031, "info", f"The group {vm} was deleted.", node, vm)
+    return LogEntry(9031, "info", f"Group {vm} was deleted.", node, vm)
 
 
 def group_coming_online(vm: VmName, node: NodeName, epoch: Epoch, how: str = "") -> LogEntry:
-    """`how`: sentences about the start, such as why it is there."""
+    """`detail` holds further sentences, such as why this node was chosen."""
     text = f"Group {vm} is coming online on node {node}. {how}".rstrip()
     return LogEntry(1200, "info", text, node, vm, epoch)
 
@@ -271,16 +278,19 @@ def group_without_place(vm: VmName, reason: str) -> LogEntry:
 
 
 def group_failed(vm: VmName, node: NodeName, why: str) -> LogEntry:
-    return LogEntry(1254, "error", f"Group {vm} stays failed: {why}.", node, vm)
+    return LogEntry(1254, "error", f"Group {vm} remains failed: {why}.", node, vm)
 
 
 def group_failing_over(vm: VmName, node: NodeName, target: NodeName) -> LogEntry:
-    text = f"Group {vm} fails over from node {node} to node {target}: its restarts are used up."
+    text = (
+        f"Group {vm} is failing over from node {node} to node {target}: it reached its restart "
+        "limit."
+    )
     return LogEntry(1153, "info", text, node, vm)
 
 
 def group_retried(vm: VmName, node: NodeName) -> LogEntry:
-    text = f"Group {vm}, which had failed, is tried again after its RetryPeriodOnFailure."
+    text = f"Failed group {vm} is being retried after its RetryPeriodOnFailure."
     return LogEntry(9033, "info", text, node, vm)
 
 
@@ -308,8 +318,10 @@ def resource_failed(
 def resource_deadlocked(
     vm: VmName, node: NodeName, epoch: Epoch, reason: str
 ) -> tuple[LogEntry, LogEntry]:
-    text = f"Resource Virtual Machine {vm} did not answer within DeadlockTimeout: {reason}."
-    host = f"What hosts resource Virtual Machine {vm} on node {node} counts as stuck."
+    text = f"Resource Virtual Machine {vm} did not respond within DeadlockTimeout: {reason}."
+    host = (
+        f"The process that hosts resource Virtual Machine {vm} on node {node} is considered hung."
+    )
     return (
         LogEntry(1230, "error", text, node, vm, epoch),
         LogEntry(1146, "critical", host, node, vm, epoch),
@@ -317,7 +329,7 @@ def resource_deadlocked(
 
 
 def owner_lost(vm: VmName, node: NodeName, epoch: Epoch, heard_at: float | None) -> LogEntry:
-    text = f"Resource Virtual Machine {vm} was lost with node {node}; its memory with it."
+    text = f"Resource Virtual Machine {vm} and its memory were lost with node {node}."
     return LogEntry(1069, "error", text, node, vm, epoch, since=heard_at)
 
 
@@ -336,12 +348,12 @@ def migration_started(
 
 
 def migration_queued(vm: VmName, attempt: AttemptId, priority: str, reason: str) -> LogEntry:
-    text = f"Live migration of {vm} waits with {priority} priority: {reason}"
+    text = f"Live migration of {vm} is queued with {priority} priority: {reason}"
     return LogEntry(9041, "info", text, vm=vm, attempt=attempt)
 
 
 def migration_committed(vm: VmName, attempt: AttemptId, target: NodeName, epoch: Epoch) -> LogEntry:
-    text = f"Live migration of {vm} has completed: it belongs to node {target}."
+    text = f"Live migration of {vm} has completed: node {target} is the new owner."
     return LogEntry(20418, "info", text, target, vm, epoch, attempt=attempt)
 
 
@@ -374,24 +386,26 @@ def being_saved(vm: VmName, node: NodeName, epoch: Epoch) -> LogEntry:
 
 
 def saved(vm: VmName, node: NodeName, epoch: Epoch) -> LogEntry:
-    text = f"The memory of {vm} was saved on node {node}: it goes on with that when it starts."
+    text = f"The memory of {vm} was saved on node {node}. The VM resumes from it at the next start."
     return LogEntry(9034, "info", text, node, vm, epoch)
 
 
 def not_saved(vm: VmName, node: NodeName, epoch: Epoch, reason: str, stays: bool) -> LogEntry:
-    instead = "runs on where it is" if stays else "is turned off instead"
-    text = f"{vm} was not saved, and {instead}: {reason.rstrip('.')}."
+    instead = "keeps running on its node" if stays else "is turned off instead"
+    text = f"{vm} was not saved and {instead}: {reason.rstrip('.')}."
     return LogEntry(9035, "error", text, node, vm, epoch)
 
 
 def save_cut(vm: VmName, node: NodeName, epoch: Epoch, reason: str) -> LogEntry:
     why = f": {reason.rstrip('.')}" if reason else ""
-    text = f"{vm} ended on node {node} before it was saved, and its memory is lost{why}."
+    text = f"{vm} stopped on node {node} before it was saved, and its memory is lost{why}."
     return LogEntry(9035, "error", text, node, vm, epoch)
 
 
 def goes_on(vm: VmName, node: NodeName, epoch: Epoch) -> LogEntry:
-    text = f"{vm} goes on from its saved state on node {node}; that is used up."
+    text = (
+        f"{vm} resumed from its saved state on node {node}. The saved state cannot be used again."
+    )
     return LogEntry(9036, "info", text, node, vm, epoch)
 
 
@@ -417,32 +431,35 @@ def transfer_ended(vm: VmName, node: NodeName, folder: str, inwards: bool, reaso
 
 def interface_unreachable(network: NetworkName, node: NodeName) -> LogEntry:
     text = (
-        f"The interface of node {node} on network {network} is not reached by at least one other"
-        " node, and it is not known where the fault lies."
+        f"The interface of node {node} on network {network} is unreachable from at least one "
+        "other node. The location of the fault is unknown."
     )
     return LogEntry(1125, "warning", text, node)
 
 
 def interface_up(network: NetworkName, node: NodeName) -> LogEntry:
-    text = f"The interface of node {node} on network {network} is up: every node there reaches it."
+    text = (
+        f"The interface of node {node} on network {network} is up: all nodes on the network reach "
+        "it."
+    )
     return LogEntry(1126, "info", text, node)
 
 
 def interface_failed(network: NetworkName, node: NodeName) -> LogEntry:
     text = (
-        f"The interface of node {node} on network {network} has failed: nobody reaches it, while"
-        " others reach each other."
+        f"The interface of node {node} on network {network} has failed: the other nodes reach "
+        "each other but not this one."
     )
     return LogEntry(1127, "error", text, node)
 
 
 def network_partitioned(network: NetworkName) -> LogEntry:
-    text = f"Network {network} is partitioned: some of its nodes do not reach each other over it."
+    text = f"Network {network} is partitioned: some of its nodes cannot reach each other."
     return LogEntry(1129, "warning", text)
 
 
 def network_down(network: NetworkName) -> LogEntry:
-    return LogEntry(1130, "error", f"Network {network} is down: no node reaches another over it.")
+    return LogEntry(1130, "error", f"Network {network} is down: no node can reach another over it.")
 
 
 def network_up(network: NetworkName) -> LogEntry:
@@ -451,22 +468,22 @@ def network_up(network: NetworkName) -> LogEntry:
 
 def contact_regained(node: NodeName, incarnation: Incarnation, seconds: float) -> LogEntry:
     text = (
-        f"The connection to node {node} was lost for {seconds:.1f} s and is there again;"
-        " it stayed a member all the while."
+        f"The connection to node {node} was restored after {seconds:.1f} s. The node remained a "
+        "member."
     )
     return LogEntry(1592, "info", text, node, incarnation=incarnation)
 
 
 def network_set(network: NetworkName, changes: tuple[str, ...]) -> LogEntry:
-    return LogEntry(9050, "info", f"An operator has set network {network}: {', '.join(changes)}.")
+    return LogEntry(9050, "info", f"An operator changed network {network}: {', '.join(changes)}.")
 
 
 def network_limited(network: NetworkName, rate_bytes_per_s: int) -> LogEntry:
-    return network_set(network, (f"a node's migrations on it {rate_words(rate_bytes_per_s)}",))
+    return network_set(network, (f"each node's migrations on it {rate_words(rate_bytes_per_s)}",))
 
 
 def migration_networks_set(order: tuple[NetworkName, ...]) -> LogEntry:
-    text = f"Live migration uses these networks, the first one first: {', '.join(order)}."
+    text = f"Live migration uses these networks, in order of preference: {', '.join(order)}."
     return LogEntry(9051, "info", text)
 
 
@@ -478,7 +495,9 @@ def _called(disk: str, volume: VolumeName) -> str:
 
 
 def disk_added(disk: str, size_bytes: int) -> LogEntry:
-    return LogEntry(9060, "info", f"{disk} of {size_bytes} bytes was added to Available Storage.")
+    return LogEntry(
+        9060, "info", f"{disk} ({format_size(size_bytes)}) was added to Available Storage."
+    )
 
 
 def disk_removed(disk: str) -> LogEntry:
@@ -486,38 +505,41 @@ def disk_removed(disk: str) -> LogEntry:
 
 
 def disk_pending(disk: str, node: NodeName, epoch: Epoch) -> LogEntry:
-    text = f"{disk} is coming online on node {node}, its owner under epoch {epoch}."
+    text = f"{disk} is coming online on node {node} at epoch {epoch}."
     return LogEntry(9062, "info", text, node, epoch=epoch)
 
 
 def disk_online(disk: str, volume: VolumeName, node: NodeName, epoch: Epoch) -> LogEntry:
-    text = f"{_called(disk, volume)} is online on node {node} under epoch {epoch}."
+    text = f"{_called(disk, volume)} is online on node {node} at epoch {epoch}."
     return LogEntry(9063, "info", text, node, epoch=epoch)
 
 
 def disk_moving(disk: str, volume: VolumeName, node: NodeName, why: str) -> LogEntry:
-    text = f"{_called(disk, volume)} is released by node {node}: {why}."
+    text = f"Node {node} is releasing {_called(disk, volume)}: {why}."
     return LogEntry(9064, "info", text, node)
 
 
 def fenced(disk: str, lives: tuple[Incarnation, ...]) -> LogEntry:
-    text = f"The keys of {', '.join(lives)} were removed from {disk}: they cannot write to it."
+    text = (
+        f"Fenced {', '.join(lives)} from {disk}: the reservation keys were removed, which blocks "
+        "further writes."
+    )
     return LogEntry(9065, "warning", text)
 
 
 def forced(disk: str, volume: VolumeName, lives: tuple[Incarnation, ...]) -> LogEntry:
     text = (
-        f"{_called(disk, volume)} was forced: an operator has sworn that the nodes of"
-        f" {', '.join(lives)} are off. Their keys were not removed; if one of them still writes,"
-        " data are destroyed."
+        f"Fencing of {_called(disk, volume)} was skipped: an operator confirmed that the nodes of "
+        f"{', '.join(lives)} are powered off. Their keys were not removed; if one of them still "
+        "writes, data will be corrupted."
     )
     return LogEntry(9075, "critical", text)
 
 
 def disk_owner_lost(disk: str, volume: VolumeName, node: NodeName, epoch: Epoch) -> LogEntry:
     text = (
-        f"{_called(disk, volume)} has lost its owner, node {node}, which was removed: it moves once"
-        " that node can write to it no more."
+        f"{_called(disk, volume)} lost its owner: node {node} was removed. The disk moves once "
+        "that node can no longer write to it."
     )
     return LogEntry(9066, "warning", text, node, epoch=epoch)
 
@@ -528,43 +550,43 @@ def owner_gave_up(disk: str, volume: VolumeName, node: NodeName, reason: str) ->
 
 
 def disk_failed(disk: str, volume: VolumeName, node: NodeName, reason: str) -> LogEntry:
-    """5150 for a shared volume, the failed resource's own id for another disk."""
+    """Use event 5150 for a shared volume and 1069 (resource failed) for any other disk."""
     text = f"{_called(disk, volume)} cannot come online on node {node}: {reason.rstrip('.')}."
     return LogEntry(5150 if volume else 1069, "error", text, node)
 
 
 def volumes_enabled(root: str) -> LogEntry:
     return LogEntry(
-        9068, "info", f"Cluster Shared Volumes are enabled; all nodes have them in {root}."
+        9068, "info", f"Cluster Shared Volumes are enabled and appear under {root} on all nodes."
     )
 
 
 def volume_added(disk: str, volume: VolumeName) -> LogEntry:
-    return LogEntry(9069, "info", f"{disk} is the shared volume {volume} on all nodes now.")
+    return LogEntry(9069, "info", f"{disk} is now the shared volume {volume} on all nodes.")
 
 
 def volume_removed(disk: str, volume: VolumeName) -> LogEntry:
-    text = f"{disk}, which was the shared volume {volume}, is in Available Storage again."
+    text = f"{disk}, formerly the shared volume {volume}, was returned to Available Storage."
     return LogEntry(5133, "info", text)
 
 
 def volume_renamed(disk: str, before: VolumeName, after: VolumeName) -> LogEntry:
     return LogEntry(
-        9070, "info", f"The shared volume of {disk} is called {after} now, not {before}."
+        9070, "info", f"The shared volume on {disk} was renamed from {before} to {after}."
     )
 
 
 def files_removed(vm: VmName, volume: VolumeName) -> LogEntry:
-    text = f"The files of VM {vm}, which was deleted, are gone from {volume}."
+    text = f"The files of the deleted VM {vm} were removed from {volume}."
     return LogEntry(9074, "info", text, vm=vm)
 
 
 def disk_joined_group(disk: str, vm: VmName) -> LogEntry:
-    return LogEntry(9077, "info", f"{disk} belongs to group {vm} now, and is where its VM is.")
+    return LogEntry(9077, "info", f"{disk} now belongs to group {vm} and moves with its VM.")
 
 
 def disk_left_group(disk: str) -> LogEntry:
-    text = f"{disk}, whose VM was deleted, is in Available Storage again."
+    text = f"{disk} was returned to Available Storage because its VM was deleted."
     return LogEntry(9078, "info", text)
 
 
@@ -580,60 +602,63 @@ def maintenance_set(disk: str, volume: VolumeName, on: bool) -> LogEntry:
     return LogEntry(9072, "info", text)
 
 
-# ---- what nodes report
+# ---- Reports from nodes
 
 
 def disk_missing(disk: str, node: NodeName) -> LogEntry:
-    text = f"Node {node} does not find {disk}: look at its paths to the storage."
+    text = f"Node {node} cannot find {disk}: check its storage paths."
     return LogEntry(1034, "error", text, node)
 
 
 def disk_unreadable(disk: str, node: NodeName, reason: str) -> LogEntry:
-    text = f"Node {node} finds what is on {disk} corrupt: {reason.rstrip('.')}."
+    text = f"Node {node} found corrupt data on {disk}: {reason.rstrip('.')}."
     return LogEntry(1035, "error", text, node)
 
 
 def reservation_lost(disk: str, node: NodeName, reason: str) -> LogEntry:
-    text = f"Node {node} has lost its right to write to {disk}: {reason.rstrip('.')}."
+    text = f"Node {node} lost write access to {disk}: {reason.rstrip('.')}."
     return LogEntry(1038, "critical", text, node)
 
 
 def request_refused(vm: VmName, node: NodeName, epoch: Epoch, deed: str) -> LogEntry:
     text = (
-        f"Node {node} refused a request ({deed}) of VM {vm} to its disk under epoch {epoch}: the"
-        " guest stands still there for a migration."
+        f"Node {node} refused a disk request ({deed}) from VM {vm} at epoch {epoch}: the guest is "
+        "paused there for a migration."
     )
     return LogEntry(9076, "error", text, node, vm, epoch)
 
 
 def volume_paused(volume: VolumeName, node: NodeName, reason: str) -> LogEntry:
-    text = f"I/O of node {node} to {volume} waits: {_reason(reason, 'its owner is not reached')}."
+    text = (
+        f"I/O from node {node} to {volume} is paused: "
+        f"{_reason(reason, 'its owner is unreachable')}."
+    )
     return LogEntry(5120, "warning", text, node)
 
 
 def volume_redirected(volume: VolumeName, node: NodeName, reason: str) -> LogEntry:
-    why = _reason(reason, "the node has no path of its own")
-    text = f"Node {node} reaches {volume} through its owner, no longer directly: {why}."
+    why = _reason(reason, "the node has no direct storage path")
+    text = f"I/O from node {node} to {volume} is redirected through the volume's owner: {why}."
     return LogEntry(5121, "warning", text, node)
 
 
 def volume_direct(volume: VolumeName, node: NodeName) -> LogEntry:
-    return LogEntry(9073, "info", f"Node {node} reaches {volume} directly again.", node)
+    return LogEntry(9073, "info", f"Node {node} has direct access to {volume} again.", node)
 
 
 def volume_unreached(volume: VolumeName, node: NodeName, reason: str) -> LogEntry:
-    why = _reason(reason, "it has neither a path nor an owner to go through")
+    why = _reason(reason, "it has no storage path and cannot redirect through an owner")
     return LogEntry(5142, "error", f"Node {node} cannot reach {volume}: {why}.", node)
 
 
 def root_failed(root: str, node: NodeName, reason: str) -> LogEntry:
-    text = f"Node {node} could not make the folder {root}: {_reason(reason, 'nobody knows why')}."
+    text = f"Node {node} could not create the folder {root}: {_reason(reason, 'unknown error')}."
     return LogEntry(5122, "error", text, node)
 
 
 def root_renamed(root: str, node: NodeName, reason: str) -> LogEntry:
     what = _reason(reason, "it was renamed")
-    text = f"Node {node} had a folder {root} that was not of the cluster: {what}."
+    text = f"Node {node} had a folder {root} that did not belong to the cluster: {what}."
     return LogEntry(5123, "warning", text, node)
 
 
@@ -651,7 +676,7 @@ def storage_moving(
 def storage_moved(
     vm: VmName, node: NodeName, before: tuple[VolumeName, ...], volume: VolumeName
 ) -> LogEntry:
-    text = f"VM {vm} has its files on {volume} now, and not on {', '.join(before)} any more."
+    text = f"The files of VM {vm} were moved from {', '.join(before)} to {volume}."
     return LogEntry(9081, "info", text, node, vm)
 
 
@@ -661,20 +686,20 @@ def storage_move_failed(vm: VmName, node: NodeName, volume: VolumeName, reason: 
 
 
 def storage_move_cancelled(vm: VmName, node: NodeName, volume: VolumeName, reason: str) -> LogEntry:
-    text = f"The files of VM {vm} are not moved to {volume}: {reason.rstrip('.')}."
+    text = f"The move of the files of VM {vm} to {volume} was cancelled: {reason.rstrip('.')}."
     return LogEntry(9083, "info", text, node, vm)
 
 
 def moved_files_removed(vm: VmName, volume: VolumeName) -> LogEntry:
-    text = f"What a move of its storage had left of VM {vm} on {volume} is gone."
+    text = f"The files that a storage move of VM {vm} left on {volume} were removed."
     return LogEntry(9084, "info", text, vm=vm)
 
 
 def disk_is_witness(disk: str) -> LogEntry:
-    return LogEntry(9090, "info", f"{disk} is the disk witness of the quorum, and nothing else.")
+    return LogEntry(9090, "info", f"{disk} is now dedicated to the quorum as its disk witness.")
 
 
 def disk_was_witness(disk: str) -> LogEntry:
     return LogEntry(
-        9091, "info", f"{disk} is the disk witness no more: it is in Available Storage."
+        9091, "info", f"{disk} is no longer the disk witness and was returned to Available Storage."
     )

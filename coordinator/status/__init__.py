@@ -1,1 +1,4 @@
-"""What people see: pictures of the cluster and the event log."""
+"""The read model behind the API: the cluster's state as plain data.
+
+Start with `snapshot`, which assembles the parts from the other modules.
+"""

@@ -1,4 +1,4 @@
-"""Nodes and networks as people see them."""
+"""Status data of nodes."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -54,7 +54,7 @@ def _node(
 
 
 def installations_data(state: CoreState) -> tuple[Data, ...]:
-    """How each connected node is set up, members and others."""
+    """Return the installation settings of all connected nodes, members or not."""
     return tuple(_installation(state, agent) for agent in state.agents)
 
 
@@ -77,7 +77,7 @@ def _installation(state: CoreState, agent: Agent) -> Data:
 
 
 def available_data(state: CoreState) -> tuple[Data, ...]:
-    """Connected nodes that belong to no cluster."""
+    """Return the connected nodes that belong to no cluster."""
     return tuple(
         {
             "name": agent.node,

@@ -1,4 +1,4 @@
-"""Whose votes are there, whose count, and how many more may fail: quorum as people see it."""
+"""Quorum status: the voters, the votes present, and how many more can be lost."""
 
 from typing import Any
 
@@ -28,7 +28,9 @@ SAID_FIRST = (
     *(WitnessState.HELD, WitnessState.NEWER, WitnessState.CONTENDING, WitnessState.OTHER),
     *(WitnessState.FREE, WitnessState.UNREACHABLE, WitnessState.UNKNOWN),
 )
-"""Where nodes find the witness differently: who knows more is believed."""
+"""If nodes report different witness states, the first in this order wins: it is the best
+informed.
+"""
 
 NONE: Data = {
     **{"mode": None, "votes": 0, "present": 0, "needed": 0, "has_quorum": False},
@@ -40,11 +42,11 @@ GLANCE = ("mode", "votes", "present", "needed", "has_quorum", "forced", "may_fai
 
 
 def quorum_data(state: CoreState, leads: bool) -> Data:
-    """Every voter, and the sum."""
+    """Return the full quorum status, with every voter and the totals."""
     configs, cluster = vote_configs(state), state.cache.cluster
     if not configs or cluster is None:
         return NONE
-    config = configs[-1]  # the one that holds, while another is still to hold
+    config = configs[-1]  # the committed one, even while a change is pending
     heard = {node for node in configured_heard(state) if not leads or not state.silent(node)}
     witness = _witness(state, config, heard)
     carried = witness is not None and witness["counted"]
@@ -68,24 +70,27 @@ def quorum_data(state: CoreState, leads: bool) -> Data:
 
 
 def glance(data: Data) -> Data:
-    """What of it stands in the status."""
+    """Return the quorum fields that appear in the cluster status."""
     witness = data["witness"]
     short = witness and {key: witness[key] for key in ("name", "kind", "state", "holder")}
     return {**{key: data[key] for key in GLANCE}, "witness": short}
 
 
 def outlook(config: VoteConfig, spare: int, carried: bool) -> str:
-    """What may fail yet, in a sentence."""
+    """Describe in one sentence how many more votes the cluster can lose."""
     if spare < 0:
         missing = f"{-spare} more {_votes(-spare)}"
         if config.witness is not None and config.witness_votes and not carried:
-            return f"There is no quorum: {missing} must come back, a node's or the witness's."
-        return f"There is no quorum: {missing} must come back."
+            return f"There is no quorum: it needs {missing} from the nodes or the witness."
+        return f"There is no quorum: it needs {missing}."
     if not any(votes for _, votes in config.votes):
-        return "Any node may fail as long as one is left; losing the witness loses the quorum."
+        return (
+            "The cluster survives as long as one node is left, but loses quorum if the witness "
+            "fails."
+        )
     if spare == 0:
-        return "It can lose no more votes: the next one that is lost ends the quorum."
-    return f"It can lose {spare} more {_votes(spare)}."
+        return "The cluster loses quorum if one more vote is lost."
+    return f"The cluster can lose {spare} more {_votes(spare)}."
 
 
 def _votes(number: int) -> str:
@@ -106,7 +111,10 @@ def _voter(state: CoreState, node: NodeName, config: VoteConfig, heard: set[Node
 
 
 def _witness(state: CoreState, config: VoteConfig, heard: set[NodeName]) -> Data | None:
-    """The witness as those who are heard find it; its vote counts while one of them carries it."""
+    """Return the witness as the reachable nodes report it.
+
+    Its vote counts while one of them holds it.
+    """
     witness = config.witness
     if witness is None:
         return None
@@ -128,7 +136,7 @@ def _witness(state: CoreState, config: VoteConfig, heard: set[NodeName]) -> Data
 
 
 def _status_of(agent: Agent | None, config: VoteConfig) -> WitnessStatus | None:
-    """What a node last said of the witness of this configuration."""
+    """Return a node's latest report on the witness of this vote configuration."""
     if agent is None or agent.witness is None or agent.witness.index != config.index:
         return None
     return agent.witness if config.witness is not None else None

@@ -1,4 +1,4 @@
-"""What people and scripts see of the cluster: plain data, made anew each time it is asked for."""
+"""The status snapshot: the cluster's state as plain data, built on demand."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
@@ -42,7 +42,7 @@ MIGRATION_STATES: Mapping[type[machine.State], str] = {
 """The API's `state` of a migration in progress. Clients depend on these strings."""
 
 
-LOST = "The coordinator that led it stopped leading: validate again."
+LOST = "The coordinator that ran this validation lost leadership: run it again."
 
 
 Data = dict[str, Any]
@@ -51,12 +51,12 @@ GROUP_STATES = {
     state: group_state([part.state for part in resources(VmName("any"), state)])
     for state in ResourceState
 }
-"""The state of a group follows from that of its VM."""
+"""The state of a group, by the state of its VM."""
 
 
 @dataclass(frozen=True, slots=True)
 class Picture:
-    """One moment. The fields' words are those of the contract for scripts."""
+    """The cluster at one moment. The keys in the data are those of the public API."""
 
     status: Data
     nodes: tuple[Data, ...]
@@ -64,34 +64,36 @@ class Picture:
     vms: tuple[Data, ...]
     attempts: tuple[Data, ...]
     available: tuple[Data, ...]
-    """Connected nodes that belong to no cluster: what can be formed of, or joined."""
+    """Connected nodes that belong to no cluster, and so can form or join one."""
 
     view: Data | None
     leads: bool
     waiting: str
-    """Why nothing is decided at this moment; empty when it is."""
+    """Why this coordinator is not leading; empty if it is."""
 
     quorum: Data
-    """Every voter, and what may fail yet."""
+    """The voters, the totals and the failure tolerance."""
 
     properties: tuple[Data, ...]
     migration: Data
-    """Which networks live migration uses, the first to try first."""
+    """The live migration networks in order of preference."""
 
     in_full: Callable[[str | None], tuple[Data, ...]]
-    """Makes all that there is of one group, or of all of them. Most who look do not ask for it;
-    whoever does so before anything else happens sees the same moment.
+    """Builds the details of one group, or of all groups for None.
+
+    Lazy, because most readers do not need them. The result matches the snapshot only if it is
+    called before the core handles another event.
     """
 
     disks: tuple[Data, ...] = ()
-    """Clustered ones, and those that all members see and could be clustered."""
+    """Clustered disks, and disks that all members see and that could be added."""
 
     volumes: tuple[Data, ...] = ()
     validations: tuple[Data, ...] = ()
-    """Of nodes, by their numbers; the last one may still run."""
+    """Validations by number; the last one may still be running."""
 
     installations: tuple[Data, ...] = ()
-    """How each connected node is set up."""
+    """The installation settings of each connected node."""
 
     @property
     def groups(self) -> tuple[Data, ...]:
@@ -105,7 +107,7 @@ class Picture:
         return tuple(part for group in self.groups for part in group["resources"])
 
     def resource(self, name: str) -> Data | None:
-        """A resource's name ends with that of its group, which has no blanks."""
+        """Find a resource by name. The name ends with that of its group, which has no spaces."""
         parts = (part for group in self.in_full(name.split(" ")[-1]) for part in group["resources"])
         return next((part for part in parts if part["name"] == name), None)
 
@@ -166,7 +168,7 @@ def _in_full(state: CoreState, only: str | None) -> tuple[Data, ...]:
 
 
 def _glance(state: CoreState, row: VmRow) -> Data:
-    """What of a group stands in the status, and why it waits."""
+    """Return a group's fields for the cluster status, and why it is waiting."""
     return {
         "name": row.name,
         "state": GROUP_STATES[vm_state(state, row)].value,
@@ -219,7 +221,7 @@ def _vm(state: CoreState, row: VmRow) -> Data:
 
 
 def _attempts(state: CoreState, under_way: Mapping[AttemptId, Conducted]) -> tuple[Data, ...]:
-    """By their numbers, also those that wait for their turn."""
+    """Return all attempts by number, including queued ones."""
     rows = state.cache.attempts.items()
     found = {number: _attempt(state, row, under_way.get(number)) for number, row in rows}
     for number, waits in state.cache.queued.items():
@@ -231,7 +233,7 @@ def _attempts(state: CoreState, under_way: Mapping[AttemptId, Conducted]) -> tup
 
 
 def _attempt(state: CoreState, row: AttemptRow, under_way: Conducted | None) -> Data:
-    """The record, and for an attempt under way what was seen of it so far."""
+    """Return an attempt's record, with its progress if it is active."""
     if under_way is None:
         return {**record_of(row), "state": "Closed" if row.closed else "Open"}
     record = record_of(under_way.seen.into(row))
@@ -261,8 +263,10 @@ def _view(state: CoreState) -> Data | None:
 
 
 def validations_data(state: CoreState, leads: bool) -> tuple[Data, ...]:
-    """All that are kept. A leader knows of the one that runs; any other that says so has lost the
-    leader that had begun it, and nobody goes on with it.
+    """Return all stored validations.
+
+    On the leader, a row marked as running that is not the active validation was started by an
+    earlier leader. It is never resumed, so it is shown as cancelled.
     """
     now, found = state.validating, []
     for number, row in sorted(state.cache.validations.items()):

@@ -1,4 +1,4 @@
-"""Disks and shared volumes as people see them."""
+"""Status data of disks, shared volumes, storage moves, exports and imports."""
 
 from typing import Any
 
@@ -27,7 +27,7 @@ Data = dict[str, Any]
 
 
 def disks_data(state: CoreState) -> tuple[Data, ...]:
-    """Those of the cluster by number, then those that could be added."""
+    """Return the clustered disks by number, then the disks that could be added."""
     clustered = [_disk(state, row) for row in queries.ordered(state)]
     more = [_available(state, status) for status in queries.available(state).values()]
     return (*clustered, *more)
@@ -58,7 +58,7 @@ def _disk(state: CoreState, row: DiskRow) -> Data:
 
 
 def _holder(state: CoreState, row: DiskRow) -> NodeName | None:
-    """Who holds the disk as the witness: nobody owns it otherwise."""
+    """Return the node that holds a witness disk. Such a disk has no regular owner."""
     if row.role is not DiskRole.WITNESS or state.held is None:
         return None
     return min(holders(state, state.held.votes), default=None)
@@ -101,7 +101,7 @@ def volumes_data(state: CoreState) -> tuple[Data, ...]:
 
 
 def volume_state(state: CoreState, row: DiskRow) -> str:
-    """One of the four states of the field."""
+    """Return the volume's state: direct, redirected, maintenance or offline."""
     mode = queries.mode_of(state, row)
     if mode in (VolumeMode.DIRECT, VolumeMode.REDIRECTED) and row.state is DiskState.PENDING:
         return VolumeMode.OFFLINE.value
@@ -148,7 +148,7 @@ def _not_yet(row: DiskRow) -> str:
 
 
 def transfer(state: CoreState, vm: VmRow) -> Data | None:
-    """The newest export of a VM's files, or their import, under way or over."""
+    """Return the VM's latest export or its import, active or finished."""
     row = vm.transfer
     if row is None:
         return None
@@ -170,7 +170,7 @@ def transfer(state: CoreState, vm: VmRow) -> Data | None:
 
 
 def storage_move(state: CoreState, vm: VmRow) -> Data | None:
-    """The newest move of a VM's files, under way or over."""
+    """Return the VM's latest storage move, active or finished."""
     move = vm.move
     if move is None:
         return None

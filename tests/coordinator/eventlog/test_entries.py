@@ -70,7 +70,7 @@ def raised() -> dict[int, set[str]]:
     found: dict[int, set[str]] = {}
     for path in sorted((ROOT / "coordinator").rglob("*.py")):
         for call in ast.walk(ast.parse(path.read_text())):
-            if isinstance(call, ast.Call) and getattr(call.func, "id", "") == "Note":
+            if isinstance(call, ast.Call) and getattr(call.func, "id", "") == "LogEntry":
                 for number in constants(call.args[0]):
                     found.setdefault(number, set()).update(constants(call.args[1]))
     return found

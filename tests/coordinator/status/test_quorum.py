@@ -82,7 +82,7 @@ def test_a_holder_that_is_not_heard_does_not_count_nor_its_witness() -> None:
 
     assert (data["present"], data["has_quorum"], data["may_fail"]) == (2, False, 0)
     assert [voter["counted"] for voter in data["nodes"]] == [False, False, True, True]
-    assert "1 more vote must come back, a node's or the witness's" in data["outlook"]
+    assert "1 more vote from the nodes or the witness" in data["outlook"]
 
 
 def test_a_witness_taken_out_of_the_sum_counts_nothing_even_when_it_is_held() -> None:
@@ -118,11 +118,11 @@ def test_a_change_that_does_not_hold_yet_is_pending_and_the_old_votes_are_shown(
 @pytest.mark.parametrize(
     ("votes", "spare", "says"),
     [
-        ((1, 1, 1), 1, "It can lose 1 more vote."),
-        ((1, 1, 1), 2, "It can lose 2 more votes."),
-        ((1, 1, 1), 0, "It can lose no more votes: the next one that is lost ends the quorum."),
-        ((1, 1, 1), -2, "There is no quorum: 2 more votes must come back."),
-        ((0, 0, 0), 0, "Any node may fail as long as one is left; losing the witness loses"),
+        ((1, 1, 1), 1, "The cluster can lose 1 more vote."),
+        ((1, 1, 1), 2, "The cluster can lose 2 more votes."),
+        ((1, 1, 1), 0, "The cluster loses quorum if one more vote is lost."),
+        ((1, 1, 1), -2, "There is no quorum: it needs 2 more votes."),
+        ((0, 0, 0), 0, "The cluster survives as long as one node is left, but loses quorum"),
     ],
 )
 def test_the_outlook_is_a_sentence(votes: tuple[int, ...], spare: int, says: str) -> None:

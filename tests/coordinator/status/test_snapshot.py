@@ -124,7 +124,7 @@ def test_who_does_not_lead_says_so_and_why() -> None:
 
     assert (seen.leads, seen.status["leader"]) == (False, None)
     assert (seen.status["quorum"]["present"], seen.status["quorum"]["has_quorum"]) == (1, False)
-    assert "1 votes are heard and 2 are needed" in seen.waiting
+    assert "1 vote present, 2 needed" in seen.waiting
     assert picture(stage).waiting == ""
 
 
