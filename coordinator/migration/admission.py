@@ -1,4 +1,4 @@
-"""What an operator may ask for now. A refusal names what is wrong and what would be right."""
+"""Admission checks for live migrations. Each `check_*` returns a refusal, or None if it passes."""
 
 from collections.abc import Mapping
 
@@ -24,34 +24,38 @@ NOTHING_KEPT: Mapping[NodeName, int] = {}
 
 
 def busy_with(state: CoreState, node: NodeName) -> AttemptRow | None:
-    """A migration for whose end `node` waits before it takes part in another: 2008 R2 allows one at
-    a time.
+    """Return an attempt that must end before `node` can join another, or None if it has a free
+    slot.
+
+    Windows Server 2008 R2 allows one migration per node at a time.
     """
     attempts = taking_part(state, node)
     return attempts[0] if len(attempts) >= options.places(state.cache) else None
 
 
 def check_policy(policy: str) -> Declined | None:
-    """No name means the default. A node's own policy, with a dot in its name, is for the source to
-    judge, if only once memory is reserved, and so are the numbers after a colon.
+    """Check a policy name. An empty name means the default.
+
+    Plug-in policies (names with a dot) and parameters (after a colon) are checked by the source,
+    after the target has reserved memory.
     """
     name = policy.partition(":")[0]
     if not policy or name.lower() in POLICIES or "." in name:
         return None
     message = (
-        f"There is no migration policy {name!r}: choose one of {', '.join(POLICIES)}, or a node's"
-        " own by its name with a dot."
+        f"There is no migration policy {name!r}: choose one of {', '.join(POLICIES)}, or a "
+        "plug-in policy by its dotted name."
     )
     return Declined(422, "unknown-policy", message)
 
 
 def there_already(vm: VmRow) -> Declined:
-    message = f"VM {vm.name} is on node {vm.owner} already: choose another node."
+    message = f"VM {vm.name} is already on node {vm.owner}: choose another node."
     return Declined(409, "same-node", message)
 
 
 def check_travel(travel: MigrationOptions) -> Declined | None:
-    """Why nobody can let pages travel so."""
+    """Check that the migration options are valid."""
     try:
         travel.refuse()
     except Refused as exc:
@@ -62,18 +66,23 @@ def check_travel(travel: MigrationOptions) -> Declined | None:
 def check_place(
     state: CoreState, node: NodeName, kept: Mapping[NodeName, int] = NOTHING_KEPT
 ) -> Declined | None:
-    """Why `node` cannot take part in one more migration; `kept` places are for others."""
+    """Check that `node` has a free migration slot.
+
+    `reserved` counts slots held for queued migrations.
+    """
     places = options.places(state.cache)
     attempt = busy_with(state, node)
     if attempt is not None:
         many = "one" if places == 1 else str(places)
         message = (
-            f"Node {node} takes part in migration attempt {attempt.id} of VM {attempt.vm}, and a"
-            f" node takes part in {many} at a time: wait for its end."
+            f"Node {node} is busy with migration attempt {attempt.id} of VM {attempt.vm}, and its "
+            f"limit is {many} at a time: wait for that migration to end."
         )
         return Declined(409, "node-busy", message)
     if kept.get(node) and len(taking_part(state, node)) + kept[node] >= places:
-        message = f"Node {node} is kept for a migration that waits before this one: wait, too."
+        message = (
+            f"Node {node} is reserved for a migration that is ahead in the queue: wait for it."
+        )
         return Declined(409, "node-busy", message)
     return None
 
@@ -81,7 +90,7 @@ def check_place(
 def check_target(
     state: CoreState, vm: VmRow, target: NodeName, kept: Mapping[NodeName, int] = NOTHING_KEPT
 ) -> Declined | None:
-    """Why `vm` cannot go to `target` now."""
+    """Check that `vm` can migrate to `target` now."""
     if target == vm.owner:
         return there_already(vm)
     if refusal := requirements.check_may_leave(state, vm):
@@ -89,7 +98,7 @@ def check_target(
     if refusal := check_receiving(state, target) or check_place(state, target, kept):
         return refusal
     if not state.cache.group(vm.name).may_be_on(target):
-        message = f"Node {target} is no possible owner of {vm.name}: choose one that is."
+        message = f"Node {target} is not a possible owner of {vm.name}: choose one that is."
         return Declined(409, "not-possible-owner", message)
     if refusal := switches.check(state, target, vm.name, vm.spec):
         return refusal
@@ -108,7 +117,10 @@ def migration_target(
     target: NodeName | None,
     kept: Mapping[NodeName, int] = NOTHING_KEPT,
 ) -> tuple[VmRow, NodeName] | Declined:
-    """The checks of S1 and S2, in the order in which a person would want to hear of them."""
+    """Run all admission checks, and return the VM and its target or the most relevant refusal.
+
+    Without `target`, the best node is chosen.
+    """
     row = state.cache.vms.get(vm)
     if row is None:
         return unknown_vm(state, vm)

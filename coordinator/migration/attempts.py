@@ -1,4 +1,4 @@
-"""The transactions of migrations: an attempt is opened, decided exactly once, and closed."""
+"""The transactions of a migration attempt: it is opened, decided exactly once, and closed."""
 
 from dataclasses import dataclass, replace
 from typing import Any
@@ -32,13 +32,17 @@ from protocol.names import (
 
 
 def next_id(state: CoreState) -> AttemptId:
-    """Above every id that was given out, also those that the store lost (a restored backup)."""
+    """Return an id above all issued ones, including those that only agents know after a store
+    restore.
+    """
     heard = [told for agent in state.agents if agent.welcomed for told in agent.attempts]
     return AttemptId(max(state.cache.counter.attempts, *heard, 0) + 1)
 
 
 def begun(state: CoreState, row: AttemptRow, vm: VmRow, node: NodeName) -> WriteSet:
-    """S2 is done: the attempt is of these two lives, at the rates of this moment."""
+    """Return the writes that open an admitted attempt, fixing both incarnations and the rate
+    limits.
+    """
     target = state.agents.at(node)
     assert target is not None
     row = replace(
@@ -67,10 +71,10 @@ def begun(state: CoreState, row: AttemptRow, vm: VmRow, node: NodeName) -> Write
 
 @dataclass(frozen=True, slots=True)
 class Open(RequestPlan):
-    """S1 and S2: the checks, and the attempt's row; a refusal leaves a record, too.
+    """Run the admission checks and write the attempt's row. A refusal is also recorded.
 
-    `request` is None when a drain asks; then a refusal is no attempt at all. With a `priority` it
-    waits where it would be refused for what ends by itself.
+    `request` is None for a drain or failback; then a refusal leaves no record. With a `priority`,
+    the attempt is queued if the cause of the refusal is temporary.
     """
 
     request: RequestId | None
@@ -88,7 +92,7 @@ class Open(RequestPlan):
         travel = options.chosen(core_state.cache, self.travel)
         off = admission.check_policy(self.policy) or admission.check_travel(travel)
         if off is not None:
-            travel = options.usual(core_state.cache)  # no row keeps what nobody can carry out
+            travel = options.usual(core_state.cache)  # never store invalid options
         checked = off or self._checked(core_state)
         if not isinstance(checked, Declined):
             new = self._row(core_state, travel)
@@ -102,8 +106,8 @@ class Open(RequestPlan):
         if self.priority is not None:
             if (waits := queue.waiting_for(state.cache, self.vm)) is not None:
                 message = (
-                    f"VM {self.vm} waits for its migration already, attempt {waits.id}: cancel that"
-                    " or wait for its end."
+                    f"VM {self.vm} already has a queued migration, attempt {waits.id}: cancel it "
+                    "or wait for it to end."
                 )
                 return Declined(409, "vm-queued", message)
             kept = queue.kept_by(state, queue.ahead_of(state.cache, self.priority))
@@ -144,7 +148,7 @@ class Open(RequestPlan):
 
 
 def refused(state: CoreState, row: AttemptRow, why: Declined) -> AttemptRow:
-    """The record of one that never began."""
+    """Return the record of a refused attempt."""
     return replace(
         row,
         decision=Decision.ABORTED,
@@ -156,8 +160,9 @@ def refused(state: CoreState, row: AttemptRow, why: Declined) -> AttemptRow:
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """What of a running attempt is to be kept in its record. Of a part that was told twice the
-    record has the last telling.
+    """Measurements of an active attempt that are to be merged into its row.
+
+    If a blackout part is reported twice, the later value wins.
     """
 
     network: NetworkName | None = None
@@ -186,9 +191,9 @@ class Seen:
 
 @dataclass(frozen=True, slots=True)
 class Commit(InternalPlan):
-    """S11: open -> committed, and the VM from (source, e) to (target, e+1), or neither.
+    """Commit the attempt and move the VM from (source, e) to (target, e+1), atomically.
 
-    Nothing else: a paused guest waits for it. What was seen is in the record once it is closed.
+    The guest is paused while this is written, so measurements are left for `Close`.
     """
 
     attempt: AttemptId
@@ -204,12 +209,14 @@ class Commit(InternalPlan):
             or not vm.live
             or vm.owner_incarnation != row.source_incarnation
         ):
-            return Declined(409, "vm-moved", f"the source does not own {row.vm} any more")
+            return Declined(409, "vm-moved", f"the source no longer owns {row.vm}")
         target, incarnation = row.target, row.target_incarnation
         if target is None or incarnation is None or not core_state.may_own(target, incarnation):
-            return Declined(409, "target-left", f"node {target}, the target, left the membership")
+            return Declined(409, "target-left", f"target node {target} left the membership")
         if not group_disks.are_with(core_state, vm, row):
-            return Declined(409, "disk-elsewhere", f"node {target} has not the disk of {vm.name}")
+            return Declined(
+                409, "disk-elsewhere", f"node {target} does not own the disk of {vm.name}"
+            )
         decided = replace(row, decision=Decision.COMMITTED, outcome=Outcome.COMPLETED)
         epoch = Epoch(vm.epoch + 1)
         moved = replace(vm, owner=target, owner_incarnation=incarnation, epoch=epoch)
@@ -229,7 +236,10 @@ class Commit(InternalPlan):
 
 @dataclass(frozen=True, slots=True)
 class Abort(RequestPlan):
-    """open -> aborted, and the VM stays with the source under the next epoch."""
+    """Abort an open or queued attempt.
+
+    The VM stays on the source, at the next epoch if it was open.
+    """
 
     attempt: AttemptId
     reason: str
@@ -257,7 +267,7 @@ class Abort(RequestPlan):
         return WriteSet(puts=tuple(puts), log_entries=(log_entry,))
 
     def _not_begun(self, state: CoreState, waits: QueuedRow) -> WriteSet:
-        """It waits no more; nobody has to be told."""
+        """Remove the attempt from the queue. No node needs to be notified."""
         row = replace(
             queue.as_attempt(state, waits, self.reason),
             decision=Decision.ABORTED,
@@ -275,16 +285,18 @@ class Abort(RequestPlan):
         if self.request is None:
             return None
         if row is None:
-            message = f"There is no migration attempt {self.attempt}: name one that exists."
+            message = f"There is no migration attempt {self.attempt}: check the attempt number."
             return Declined(404, "unknown-attempt", message)
         how = "refused" if row.outcome is Outcome.REFUSED else row.decision.value
-        message = f"Attempt {row.id} is {how} already: it cannot be cancelled any more."
+        message = f"Attempt {row.id} was already {how} and can no longer be cancelled."
         return Declined(409, "attempt-decided", message)
 
 
 @dataclass(frozen=True, slots=True)
 class Keep(InternalPlan):
-    """What was seen of one that goes on after its commit, so that a new leader has it, too."""
+    """Store the measurements of an attempt that continues after its commit, for a new leader to
+    find.
+    """
 
     attempt: AttemptId
     seen: Seen
@@ -298,7 +310,7 @@ class Keep(InternalPlan):
 
 @dataclass(frozen=True, slots=True)
 class Close(InternalPlan):
-    """Both ends have cleaned up or are gone: the record is complete, the nodes are free again."""
+    """Complete the record and free both nodes' slots, once both have cleaned up or left."""
 
     attempt: AttemptId
     seen: Seen

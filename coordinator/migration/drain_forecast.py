@@ -1,8 +1,8 @@
-"""What emptying a node would cost: in which order, whereto, and how long all of it takes.
+"""The prediction for a drain: the order of the VMs, their targets, and the total time.
 
-2008 R2 moves one VM at a time, so the times add up. Where a node takes part in several migrations
-at once they share one wire: only what lies around the copying overlaps. Where a limit gives each of
-them a share of its own they go side by side, each in its place, as long as foretold.
+Windows Server 2008 R2 migrates one VM at a time, so the durations add up. Concurrent migrations
+share one link, so only their setup overlaps. If a rate limit gives each migration a fixed share,
+they run in parallel, one per slot, each for its predicted time.
 """
 
 import heapq
@@ -16,12 +16,13 @@ from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
 from protocol.messages import Figure, Forecast, WritesForecast
 from protocol.names import NodeName, VmName
+from protocol.units import format_size
 
 FIELDS = ("likely", "least", "most", "limit")
 
 
 class DrainForecast:
-    """The VMs in the order in which a drain takes them, each with its forecast or why it stays."""
+    """The VMs in drain order, each with its forecast or the reason why it cannot move."""
 
     def __init__(self, node: NodeName, places: int) -> None:
         self.node = node
@@ -35,7 +36,7 @@ class DrainForecast:
         self._stays: dict[VmName, str] = {}
 
     def place(self, state: CoreState, vm: VmRow) -> NodeName | None:
-        """Where it would go as things are; None if it stays."""
+        """Choose and record a target for `vm`. Return None if it cannot move."""
         if refusal := requirements.check_may_leave(state, vm):
             self.stays(vm.name, refusal.message)
             return None
@@ -46,7 +47,7 @@ class DrainForecast:
         if target is None:
             why = switches.check_anywhere(state, vm.name, vm.spec, self.node)
             why = why or processors.check_anywhere(state, vm)
-            message = f"No node that is Up has {vm.spec.memory_bytes} bytes of memory free."
+            message = f"No node that is Up has {format_size(vm.spec.memory_bytes)} of free memory."
             self.stays(vm.name, why.message if why else message)
             return None
         self._order.append(vm.name)
@@ -54,7 +55,10 @@ class DrainForecast:
         return target
 
     def wait_for(self, vm: VmName, setup_s: float, *, is_limited: bool = False) -> None:
-        """`is_limited`: it is foretold at a rate that it has whatever else is under way."""
+        """Expect a forecast for `vm`.
+
+        `is_limited`: its rate does not depend on other migrations.
+        """
         self.waits.add(vm)
         self._setup_s[vm] = setup_s
         if is_limited:
@@ -69,7 +73,7 @@ class DrainForecast:
         if message.forecasts:
             self._told[vm] = message.forecasts[0]
         else:
-            self._stays[vm] = message.reason or f"Nothing can be foretold of {vm}."
+            self._stays[vm] = message.reason or f"No prediction is available for {vm}."
 
     def data(self) -> dict[str, object]:
         rows = [
@@ -97,7 +101,7 @@ class DrainForecast:
         return total_s
 
     def _side_by_side_s(self, name: str) -> float:
-        """Each VM in its turn begins when a place becomes free."""
+        """Return the total time if each VM, in order, starts as soon as a slot is free."""
         free_at = [0.0] * self.places
         for vm in self._order:
             if vm in self._told:

@@ -1,4 +1,4 @@
-"""Carries on the drains: as many VMs at once as there are places, each tried a few times."""
+"""Node drains: migrate as many VMs at once as there are slots, with a few retries for each."""
 
 from collections.abc import Mapping
 
@@ -16,18 +16,18 @@ from coordinator.txn.state import CoreState
 from protocol.names import NodeName, Verify, VmName
 
 WITHOUT_PLACE = frozenset({"no-memory", "no-switch", "other-processor"})
-"""Refusals that a drain ends with: nothing that it waits for would change them."""
+"""Refusals that waiting cannot resolve. They count as failed tries, so the drain can end."""
 
 
 class Draining:
-    """How often each VM was tried is not kept: a new leader tries again."""
+    """Advances all drains. Retry counts are not stored, so a new leader starts again from zero."""
 
     def __init__(self, context: CoreContext) -> None:
         self._context = context
         self._tries: dict[VmName, int] = {}
 
     def forget(self, node: NodeName) -> None:
-        """The node was resumed, or is paused anew."""
+        """Reset the retry counts of a node's VMs, when it is resumed or paused again."""
         for vm in self._context.state.cache.vms.values():
             if vm.owner == node:
                 self._tries.pop(vm.name, None)
@@ -52,7 +52,10 @@ class Draining:
             self._count_stuck(row.name)
 
     def _count_stuck(self, node: NodeName) -> None:
-        """Nothing moves anywhere, so a VM that has no place now will not have one by waiting."""
+        """Count a try for each VM without a target.
+
+        No migration is active, so waiting will not free one.
+        """
         for vm in still_on(self._context.state, node):
             checked = migration_target(self._context.state, vm, None)
             if isinstance(checked, Declined) and checked.code in WITHOUT_PLACE:
@@ -62,10 +65,10 @@ class Draining:
 def next_to_move(
     state: CoreState, row: NodeRow, tries: Mapping[VmName, int]
 ) -> VmName | EndDrain | None:
-    """The next VM of a draining node that can go now; EndDrain when none ever will; None: wait.
+    """Return the next VM that can migrate, `EndDrain` if none ever will, or None to wait.
 
-    What is not highly available stays, and is told of when the drain ends. Disks go first: a VM
-    whose volume changes hands while it moves would wait at the worst moment.
+    VMs that are not highly available stay, and are reported when the drain ends. Disks move first,
+    because a change of volume owner would stall a VM that is migrating.
     """
     held = state.held
     incarnation = None if held is None else held.incarnation_of(row.name)

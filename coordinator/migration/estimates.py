@@ -1,5 +1,6 @@
-"""Asks nodes what their guests write, and gives the answers to who waits for them: an operator, the
-record of an attempt, or the forecast of a drain.
+"""Requests to nodes to sample a guest's writes and predict its migration.
+
+Each result goes to its consumer: an operator, an attempt's record or a drain forecast.
 """
 
 from dataclasses import dataclass, field, replace
@@ -32,18 +33,18 @@ from protocol.migration_options import MigrationOptions
 from protocol.names import AttemptId, NodeName, VmName
 
 PATIENCE_S = 10.0
-"""So long a node may take beside the windows themselves."""
+"""The time that a node may take in addition to the sampling windows."""
 
 PASSES = 4
 ATTEMPT_WINDOW_S = 1.0
 DRAIN_WINDOW_S = 0.3
 WINDOW_S_LEAST, WINDOW_S_MOST = 1.0, 5.0
-"""Nobody waits for more without having asked for it."""
+"""Bounds of the default sampling window. Only an explicit request samples for longer."""
 
 
 @dataclass(frozen=True, slots=True)
 class Estimate(RequestPlan):
-    """The checks; nothing is written but that this coordinator still leads."""
+    """Validate an estimate request. The empty transaction only confirms leadership."""
 
     request: RequestId
     body: EstimateVm | EstimateDrain
@@ -62,7 +63,7 @@ class Estimate(RequestPlan):
 
 @dataclass(frozen=True, slots=True)
 class Foretell(InternalPlan):
-    """A prediction that came when its attempt was over already."""
+    """Store a prediction that arrived after its attempt ended."""
 
     attempt: AttemptId
     predicted: Prediction
@@ -93,7 +94,7 @@ class ForDrain:
 
 @dataclass(frozen=True, slots=True)
 class Asked:
-    """One question to a node that is not answered yet."""
+    """A sampling request that the node has not answered yet."""
 
     why: ForAttempt | ForOperator | ForDrain
     vm: VmName
@@ -104,7 +105,7 @@ class Asked:
 
 @dataclass(frozen=True, slots=True)
 class Watched:
-    """What was seen of a VM when it was last watched, and the first attempt that came later."""
+    """A VM's latest samples, and the id of the first attempt after them."""
 
     windows: tuple[Window, ...]
     since: int
@@ -112,7 +113,7 @@ class Watched:
 
 @dataclass(slots=True)
 class Estimates:
-    """All questions that are open, and the last answer about each VM."""
+    """The pending sampling requests and the latest samples of each VM."""
 
     context: CoreContext
     asked: dict[int, Asked] = field(default_factory=dict)
@@ -120,10 +121,10 @@ class Estimates:
     watched: dict[VmName, Watched] = field(default_factory=dict)
     number: int = 0
 
-    # ---- asking
+    # ---- Requests
 
     def attempt_opened(self, row: AttemptRow) -> None:
-        """While the target makes room nothing else happens, so watching costs no time."""
+        """Sample the guest while the target reserves memory, so that sampling adds no delay."""
         vm = self.context.state.cache.vms.get(row.vm)
         if not self.context.state.config.forecasts or vm is None:
             return
@@ -132,7 +133,7 @@ class Estimates:
         self._ask(ForAttempt(row.id), vm, way, policies, row.travel, ATTEMPT_WINDOW_S)
 
     def begin(self, plan: Estimate) -> None:
-        """The checks have passed."""
+        """Start an estimate that has passed its checks."""
         state, body = self.context.state, plan.body
         if isinstance(body, EstimateDrain):
             self._begin_drain(plan.request, body)
@@ -179,7 +180,7 @@ class Estimates:
         travel: MigrationOptions,
         longest_s: float,
     ) -> bool:
-        """False if the node with the VM is not there."""
+        """Send a sampling request. Return False if the VM's node is not connected."""
         state = self.context.state
         agent = state.agents.living(vm.owner, vm.owner_incarnation)
         if agent is None:
@@ -193,18 +194,23 @@ class Estimates:
         return True
 
     def _known(self, vm: VmName) -> tuple[Window, ...]:
-        """By its last migration, or by a watch that was later."""
+        """Return the VM's samples from its last migration or its last estimate, whichever is
+        newer.
+        """
         if (watched := self.watched.get(vm)) is None:
             return written_before(self.context.state, vm)
         return written_before(self.context.state, vm, watched.since) or watched.windows
 
-    # ---- what comes of it
+    # ---- Results
 
     def told(self, agent: Agent, message: WritesForecast) -> tuple[AttemptId, Prediction] | None:
-        """Answers who asked; what was foretold of an attempt is for its record."""
+        """Deliver a node's forecast.
+
+        If it is for an attempt, return it for the caller to record.
+        """
         asked = self.asked.get(message.request)
         if asked is None or asked.vm != message.vm or asked.node != agent.node:
-            return None  # of another leader, or given up
+            return None  # sent by another leader, or timed out
         del self.asked[message.request]
         if message.windows and not isinstance(asked.why, ForAttempt):
             since = max(self.context.state.cache.attempts, default=0) + 1
@@ -229,13 +235,15 @@ class Estimates:
             self.context.answer(request, Accepted(forecast.data()))
 
     def tick(self) -> None:
-        """A node that does not answer is not waited for."""
+        """Time out unanswered requests."""
         now = self.context.state.now
         for number, asked in list(self.asked.items()):
             if now < asked.until:
                 continue
             del self.asked[number]
-            message = f"Node {asked.node} has not said in time what {asked.vm} writes: ask again."
+            message = (
+                f"Node {asked.node} timed out while sampling the writes of {asked.vm}: try again."
+            )
             match asked.why:
                 case ForOperator(request):
                     self.context.answer(request, Declined(503, "not-sampled", message))
@@ -246,8 +254,8 @@ class Estimates:
                     pass
 
     def give_up(self) -> None:
-        """This coordinator leads no more."""
-        message = "The coordinator stopped leading meanwhile: ask again."
+        """Fail all pending requests, because this coordinator lost leadership."""
+        message = "The coordinator lost leadership during the estimate: try again."
         waiting = {a.why.request for a in self.asked.values() if isinstance(a.why, ForOperator)}
         for request in sorted({*waiting, *self.drains}):
             self.context.answer(request, Unknown(message))
@@ -257,18 +265,22 @@ class Estimates:
 
 
 def _first_pass_s(vm: VmRow, way: WayAhead, travel: MigrationOptions) -> float:
-    """So long the guest writes before any page is sent again: what is seen of less is guessed."""
+    """Return the default sampling window: the expected length of the first round, within bounds.
+
+    The guest writes for that long before any page is re-sent. A shorter sample must be
+    extrapolated.
+    """
     speed = way.wire_bytes_per_s.likely
     if travel.rate_bytes_per_s:
         speed = min(speed, travel.rate_bytes_per_s)
     return min(max(vm.spec.memory_bytes / speed, WINDOW_S_LEAST), WINDOW_S_MOST)
 
 
-# ---- checks
+# ---- Checks
 
 
 def check_vm(state: CoreState, body: EstimateVm) -> Declined | None:
-    """Why nothing can be said of this migration."""
+    """Check that the VM's migration can be estimated."""
     vm = state.cache.vms.get(body.vm)
     if vm is None:
         return preconditions.unknown_vm(state, body.vm)
@@ -277,7 +289,7 @@ def check_vm(state: CoreState, body: EstimateVm) -> Declined | None:
     if off is not None:
         return off
     if not (vm.on and vm.live) or vm.failed:
-        message = f"VM {vm.name} is Offline: nothing is written. Start it first."
+        message = f"VM {vm.name} is Offline, so it has no writes to sample: start it first."
         return Declined(409, "vm-off", message)
     if refusal := requirements.check_source(state, vm):
         return refusal
@@ -302,7 +314,7 @@ def check_drain(state: CoreState, node: NodeName) -> Declined | None:
 
 
 def placed(state: CoreState, vm: VmRow) -> NodeName | None:
-    """Where placement would move it; None where there is no room now."""
+    """Return the target that placement would choose, or None if no node has room."""
     group = state.cache.group(vm.name)
     avoid = processors.without(state, vm.spec) | {vm.owner}
     return best_node(state, vm.spec.memory_bytes, avoid, None, group)

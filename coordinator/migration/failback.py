@@ -1,4 +1,6 @@
-"""Failback: a group goes back to a preferred owner that has come back, at once or in its hours."""
+"""Failback: return a group to a preferred owner that has rejoined, at once or in its failback
+window.
+"""
 
 from dataclasses import dataclass, replace
 
@@ -18,7 +20,7 @@ from coordinator.txn.writer import InternalPlan, WriteSet
 from protocol.names import NodeName, Verify, VmName
 
 AGAIN_S = 300.0
-"""After a migration that failed, the next try waits so long."""
+"""The minimum time between failback migrations of a VM, which delays the retry after a failure."""
 
 
 def local_hour(state: CoreState) -> int:
@@ -26,9 +28,10 @@ def local_hour(state: CoreState) -> int:
 
 
 def in_window(start: int, end: int, hour: int) -> bool:
-    """FailbackWindowStart to FailbackWindowEnd, that hour not included; over midnight, too.
+    """Return whether `hour` is in [FailbackWindowStart, FailbackWindowEnd), which may span
+    midnight.
 
-    Both are needed; without them any hour will do. A window of one name is that one hour.
+    If either is unset, every hour matches. If they are equal, only that hour does.
     """
     if NONE in (start, end):
         return True
@@ -40,7 +43,9 @@ def in_window(start: int, end: int, hour: int) -> bool:
 
 
 def called_back_to(state: CoreState, vm: VmRow, group: GroupRow, hour: int) -> NodeName | None:
-    """The best preferred owner that came after the group got its node, and is better than that."""
+    """Return the best preferred owner that outranks the current one and joined after the group was
+    placed.
+    """
     if not group.number("AutoFailbackType") or not group.preferred:
         return None
     start, end = group.number("FailbackWindowStart"), group.number("FailbackWindowEnd")
@@ -60,7 +65,7 @@ def called_back_to(state: CoreState, vm: VmRow, group: GroupRow, hour: int) -> N
 
 @dataclass(frozen=True, slots=True)
 class BringBack(InternalPlan):
-    """A group that does not run only changes hands."""
+    """Change the owner of a group that is not running."""
 
     vm: VmName
     node: NodeName
@@ -84,7 +89,10 @@ class Failback:
         self._tried: dict[VmName, float] = {}
 
     def tick(self) -> None:
-        """Only groups that were ever configured have a row, and only they can go back."""
+        """Start the failbacks that are due.
+
+        Only groups that were ever configured have a row and can fail back.
+        """
         state = self._context.state
         hour = local_hour(state)
         for name, group in sorted(state.cache.groups.items()):
@@ -104,5 +112,5 @@ class Failback:
         if isinstance(admission.migration_target(state, vm.name, node), Declined):
             return
         self._tried[vm.name] = state.now + AGAIN_S
-        because = f"node {node}, an owner that it prefers, is back"
+        because = f"its preferred owner {node} came back"
         writer.put(Open(None, vm.name, node, state.config.policy, Verify.OFF, because=because))

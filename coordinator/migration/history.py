@@ -1,7 +1,7 @@
-"""What earlier migrations say of the way that one is about to take.
+"""Estimates of a migration path's throughput and overheads, from earlier migrations.
 
-Those between the same two nodes are looked at first, then all; a rate that a limit held down says
-how well that limit is used, and nothing of what the wire could do.
+Migrations between the same two nodes are preferred to others. A rate-limited migration shows how
+much of a limit is achieved, but nothing about the capacity of the link.
 """
 
 from collections.abc import Sequence
@@ -18,26 +18,28 @@ from protocol.names import PAGE_BYTES, Member, NetworkName, NodeName, Outcome, V
 
 LOOKED_AT = 8
 TELLING_BYTES = 1 << 20
-"""A round of fewer bytes says nothing of the wire."""
+"""A round with fewer bytes is too small to measure throughput."""
 
 HELD_DOWN = 0.9
-"""From this share of a limit on it was the limit that made the speed."""
+"""A migration that reaches this fraction of its limit counts as rate-limited."""
 
 PACED = ("clark", "post-copy")
-"""Policies that send more slowly than they could, or whose blackout has other parts."""
+"""Policies that pace their sending, or whose blackout has different parts."""
 
-UNTOLD = "no migration whose speed would tell"
-"""What a basis begins with that rests on nothing that was seen."""
+UNTOLD = "no comparable earlier migration"
+"""The prefix of a `basis` that rests on assumptions instead of measurements."""
+NO_HISTORY_PREFIXES = (UNTOLD, "no migration whose speed would tell")
+"""Also the prefix that earlier versions stored in their records."""
 
 UNKNOWN_WIRE = Spread(1e9, 1e8, 8e9)
 UNKNOWN_ENCRYPTED = Spread(3e8, 5e7, 2e9)
-"""What two processors encrypt and decrypt, where no migration has shown it."""
+"""The assumed encrypted throughput of two processors, if no migration has measured it."""
 
 USED_OF_LIMIT = Spread(0.985, 0.93, 1.02)
 PASS_S = Spread(0.0005, 0.0, 0.005)
 SWITCH_S = Spread(0.012, 0.003, 0.08)
 SETUP = Spread(1.0, 0.3, 5.0)
-"""Of the usual time: what a target needs to make room, and both to begin and to clean up."""
+"""As a multiple of `typical_setup_s`: the time to reserve memory, connect and clean up."""
 
 SETUP_S = 0.15
 POPULATED_BYTES_PER_S = 3e9
@@ -54,7 +56,7 @@ def way_ahead(
     memory_bytes: int,
     travel: MigrationOptions,
 ) -> WayAhead:
-    """What to expect of a migration of so much memory from `source` to `target`."""
+    """Estimate throughput and overheads for migrating `memory_bytes` from `source` to `target`."""
     rows, words = known(state, source, target)
     limit = rate_limit(state, source, target, travel)
     unknown = UNKNOWN_ENCRYPTED if travel.encrypted else UNKNOWN_WIRE
@@ -71,8 +73,9 @@ def way_ahead(
 
 
 def written_before(state: CoreState, vm: VmName, since: int = 0) -> tuple[Window, ...]:
-    """What the guest of `vm` wrote while it was moved last: in its first round, and when it was
-    watched for the forecast. Nothing if that was before attempt `since`.
+    """Return the guest's write samples from its last migration: its forecast and its first round.
+
+    Attempts before `since` are ignored.
     """
     for number, row in sorted(state.cache.attempts.items(), reverse=True):
         if number < since:
@@ -83,7 +86,7 @@ def written_before(state: CoreState, vm: VmName, since: int = 0) -> tuple[Window
             continue
         first, seen = row.rounds[0], row.predicted.windows
         if row.travel.marking is Marking.SENT or first.throttle:
-            return seen  # it says what was written since the pages were sent
+            return seen  # the round's dirty count is too low in these modes
         wrote = float(first.dirty_pages_at_end)
         shorter = tuple(window for window in seen if window.seconds < first.seconds)
         return (*shorter, Window(first.seconds, Spread(wrote, wrote, wrote)))
@@ -93,7 +96,9 @@ def written_before(state: CoreState, vm: VmName, since: int = 0) -> tuple[Window
 def known(
     state: CoreState, source: NodeName, target: NodeName | None
 ) -> tuple[list[AttemptRow], str]:
-    """The newest completed attempts that are telling, and which they are in words."""
+    """Return the newest usable attempts for this pair of nodes, and a phrase that describes
+    them.
+    """
     rows = done(state)
     same = [row for row in rows if {row.source, row.target} == {source, target}]
     if same:
@@ -102,7 +107,7 @@ def known(
 
 
 def done(state: CoreState) -> list[AttemptRow]:
-    """Completed attempts that went as fast as they could, the newest first."""
+    """Return the completed attempts that were not paced by their policy, newest first."""
     return [
         row
         for _, row in sorted(state.cache.attempts.items(), reverse=True)
@@ -118,14 +123,17 @@ def _held_down(row: AttemptRow) -> bool:
 
 
 def _used_shares(rows: Sequence[AttemptRow]) -> list[float]:
-    """How well limits are used, wherever it was."""
+    """Return the fraction of its limit that each recent rate-limited attempt achieved, on any
+    path.
+    """
     held = [row for row in rows if _held_down(row)]
     return [wire_bytes_per_s(row) / rate_bytes_per_s(row) for row in held[:LOOKED_AT]]
 
 
 def _alike(rows: Sequence[AttemptRow], travel: MigrationOptions) -> list[AttemptRow]:
-    """Those whose pages travelled the same way, if there are any; never others than encrypted
-    ones for one that is, which is several times slower, nor the other way round.
+    """Return the attempts with the same streams and compression, or all if there are none.
+
+    Encrypted and unencrypted attempts are never mixed, because encryption is several times slower.
     """
     packs = travel.compress is not Compress.OFF
     telling = [row for row in rows if row.travel.encrypted == travel.encrypted]
@@ -139,7 +147,7 @@ def _alike(rows: Sequence[AttemptRow], travel: MigrationOptions) -> list[Attempt
 
 
 def wire_bytes_per_s(row: AttemptRow) -> float:
-    """By its largest round; 0 where none was telling, as where hardly a page had to travel."""
+    """Return the throughput of the largest round, or 0 if it sent too little to be a measure."""
     largest = max(row.rounds, key=lambda record: record.wire_bytes)
     if 2 * (largest.kept_pages + largest.delta_pages) > largest.pages:
         return 0.0
@@ -165,7 +173,7 @@ def _wire(
         return spread_of(free, unknown), _named(len(free), words)
     least = max(map(wire_bytes_per_s, rows), default=0.0)
     wire = Spread(max(unknown.likely, least), max(unknown.least, least), max(unknown.most, least))
-    assumed = f"{unknown.least / 1e6:g} MB/s to {unknown.most / 1e9:g} GB/s are assumed"
+    assumed = f"assuming {unknown.least / 1e6:g} MB/s to {unknown.most / 1e9:g} GB/s"
     return wire, f"{UNTOLD}: {assumed}"
 
 
@@ -174,7 +182,7 @@ def _named(count: int, words: str) -> str:
 
 
 def _speed_under(row: AttemptRow, limit: int, share: float) -> float:
-    """How fast that one would have been under `limit`."""
+    """Return the throughput that this attempt would have had under `limit`."""
     speed = wire_bytes_per_s(row)
     if _held_down(row):
         return limit * speed / rate_bytes_per_s(row)
@@ -182,7 +190,7 @@ def _speed_under(row: AttemptRow, limit: int, share: float) -> float:
 
 
 def _pass_costs(row: AttemptRow) -> list[float]:
-    """What each pass but the first took besides its bytes."""
+    """Return the fixed overhead of each round after the first."""
     speed = wire_bytes_per_s(row)
     if not speed:
         return []
@@ -190,14 +198,14 @@ def _pass_costs(row: AttemptRow) -> list[float]:
 
 
 def _switch_s(row: AttemptRow) -> float:
-    """The blackout without the last pages and without a verification."""
+    """Return the blackout without the last pages and the verification."""
     parts = sum(seconds for name, seconds in row.parts if name != "verify")
     return max(0.0, parts - row.rounds[-1].seconds)
 
 
 def _setup(row: AttemptRow) -> float:
-    """What the attempt took outside of rounds and blackout, in parts of the usual."""
-    assert row.ended_at is not None, "only closed ones are looked at"
+    """Return the time outside rounds and blackout, as a multiple of `typical_setup_s`."""
+    assert row.ended_at is not None, "history contains only closed attempts"
     pages = row.rounds[0].pages + row.rounds[0].left_pages
     inside = sum(record.seconds for record in row.rounds[:-1])
     inside += sum(seconds for _, seconds in row.parts)
@@ -206,7 +214,9 @@ def _setup(row: AttemptRow) -> float:
 
 
 def spread_of(values: Sequence[float], without: Spread, noise: float = 0.1) -> Spread:
-    """The median and the extremes, wider where there are few values; `without` any, that."""
+    """Return the median and the range, widened if there are few values, or `default` if there are
+    none.
+    """
     if not values:
         return without
     wide = 1 + noise + 3 * noise / len(values)
@@ -216,12 +226,14 @@ def spread_of(values: Sequence[float], without: Spread, noise: float = 0.1) -> S
 def rate_limit(
     state: CoreState, source: NodeName, target: NodeName | None, travel: MigrationOptions
 ) -> int:
-    """What may be sent in a second, whoever limits it; 0 for no limit."""
+    """Return the lower of the migration's and the network's limit in bytes per second; 0 for
+    none.
+    """
     return options.least(travel.rate_bytes_per_s, _network_limit(state, source, target))
 
 
 def _network_limit(state: CoreState, source: NodeName, target: NodeName | None) -> int:
-    """The limit of the network that would be tried first; 0 for none."""
+    """Return the limit of the network that would be tried first; 0 for none."""
     networks = first_networks(state, source, target)
     return dict(options.network_rates(state)).get(networks[0], 0) if networks else 0
 

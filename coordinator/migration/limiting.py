@@ -1,4 +1,4 @@
-"""Limits that operators set: how fast all migrations of a node may be together."""
+"""The transaction that sets the rate limit for all migrations of a node."""
 
 from dataclasses import dataclass, replace
 from typing import Any
@@ -16,7 +16,7 @@ from protocol.names import NodeName
 
 @dataclass(frozen=True, slots=True)
 class SetLimit(RequestPlan):
-    """It counts for migrations that begin after it."""
+    """Set a node's limit. It applies to migrations that start afterwards."""
 
     request: RequestId
     node: NodeName

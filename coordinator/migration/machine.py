@@ -1,8 +1,8 @@
-"""The life of an attempt as the coordinator leads it: events in, orders out.
+"""The coordinator's state machine for one migration attempt: `step` maps an event to actions.
 
-Nobody is told what was decided before it is written; `Deciding` is the wait for that. After a
-restart of the coordinator an attempt that is open is `Reconciling`: both ends are heard, or known
-to be gone, or given up waiting for, before it goes on or is decided.
+No node learns of a decision before it is stored; `Deciding` waits for that write. After a
+coordinator restart, an open attempt is `Reconciling`: it continues or is decided only when both
+nodes have reported, one has left, or the wait has timed out.
 """
 
 from dataclasses import dataclass, replace
@@ -15,28 +15,28 @@ from protocol.names import Decision, Step
 
 @dataclass(frozen=True, slots=True)
 class Reserving:
-    """S3: the target makes room."""
+    """The target is reserving memory (S3)."""
 
     until: float
 
 
 @dataclass(frozen=True, slots=True)
 class Travelling:
-    """S4 to S10: the source copies; `heard` once it has said anything about it."""
+    """The source is transferring the VM (S4 to S10). `has_progress` is set by its first report."""
 
     heard: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class Deciding:
-    """S11: a decision is on its way into the store. Which one wins is seen when it is written."""
+    """A decision is being written to the store (S11). The write determines which decision wins."""
 
     commit: bool
 
 
 @dataclass(frozen=True, slots=True)
 class Settled:
-    """The row says how it ended; both ends are told until they have cleaned up, or are gone."""
+    """The decision is stored. It is re-sent to each node until that node has cleaned up or left."""
 
     decision: Decision
     source_ended: bool = False
@@ -45,7 +45,7 @@ class Settled:
 
 @dataclass(frozen=True, slots=True)
 class Word:
-    """What one end has said of the attempt since this coordinator leads: None, nothing at all."""
+    """One node's report to the current leader. `report` is None if it does not know the attempt."""
 
     heard: bool = False
     report: AttemptReport | None = None
@@ -53,7 +53,7 @@ class Word:
 
 @dataclass(frozen=True, slots=True)
 class Reconciling:
-    """A new leader has found the attempt open."""
+    """A new leader found the attempt open and is waiting for both nodes to report."""
 
     until: float
     source: Word = Word()
@@ -63,7 +63,7 @@ class Reconciling:
 
 @dataclass(frozen=True, slots=True)
 class Closed:
-    """Nothing more comes of it."""
+    """The final state."""
 
 
 State = Reserving | Travelling | Deciding | Settled | Reconciling | Closed
@@ -94,7 +94,7 @@ class EndGaveUp:
 
 @dataclass(frozen=True, slots=True)
 class EndLeft:
-    """The end's life is in no held view any more."""
+    """The node's incarnation is no longer in the committed view."""
 
     is_source: bool
     reason: str
@@ -102,7 +102,7 @@ class EndLeft:
 
 @dataclass(frozen=True, slots=True)
 class EndReturned:
-    """The end has said Hello, with this report of the attempt, or none."""
+    """The node reconnected, with its report of the attempt if it has one."""
 
     is_source: bool
     report: AttemptReport | None
@@ -110,7 +110,7 @@ class EndReturned:
 
 @dataclass(frozen=True, slots=True)
 class TimePassed:
-    """It is `now`; comes once per heartbeat period."""
+    """A timer tick, once per heartbeat period."""
 
     now: float
 
@@ -122,14 +122,14 @@ class DecisionWritten:
 
 @dataclass(frozen=True, slots=True)
 class CommitRefused:
-    """The commit could not be written: the target may not own VMs any more."""
+    """The commit's preconditions failed, for example because the target may no longer own VMs."""
 
     reason: str
 
 
 @dataclass(frozen=True, slots=True)
 class EndEnded:
-    """The end has carried out the decision and cleaned up."""
+    """The node has applied the decision and cleaned up."""
 
     is_source: bool
 
@@ -147,7 +147,7 @@ Event = (
     | EndEnded
 )
 
-# ---- Orders
+# ---- Actions
 
 
 @dataclass(frozen=True, slots=True)
@@ -185,7 +185,7 @@ Order = TellReserve | TellMigrate | WriteCommit | WriteAbort | TellDecided | Wri
 
 
 def step(state: State, event: Event) -> tuple[State, tuple[Order, ...]]:
-    """What an event makes of the attempt."""
+    """Return the next state and the actions to execute."""
     match state:
         case Reserving():
             return _reserving(state, event)
@@ -210,9 +210,9 @@ def _reserving(state: Reserving, event: Event) -> tuple[State, tuple[Order, ...]
         case TargetReserved():
             return Travelling(), (TellMigrate(),)
         case TimePassed(now) if now >= state.until:
-            return _abort("the target did not reserve the memory in time")
+            return _abort("the target timed out while reserving memory")
         case EndReturned(is_source=False):
-            return state, (TellReserve(),)  # the order may have been lost with the old link
+            return state, (TellReserve(),)  # the request may have been lost with the old link
         case _:
             return _undecided(state, event)
 
@@ -225,12 +225,12 @@ def _travelling(state: Travelling, event: Event) -> tuple[State, tuple[Order, ..
             return Deciding(commit=True), (WriteCommit(),)
         case EndReturned(is_source=True, report=None):
             if state.heard:
-                return _abort("the source knows nothing of it any more")
+                return _abort("the source no longer has a record of the migration")
             return state, (TellMigrate(),)
         case EndReturned(is_source=True):
             return Travelling(heard=True), ()
         case EndReturned(is_source=False, report=None):
-            return _abort("the target knows nothing of it any more")
+            return _abort("the target no longer has a record of the migration")
         case _:
             return _undecided(state, event)
 
@@ -238,7 +238,7 @@ def _travelling(state: Travelling, event: Event) -> tuple[State, tuple[Order, ..
 def _undecided(
     state: Reserving | Travelling | Reconciling, event: Event
 ) -> tuple[State, tuple[Order, ...]]:
-    """What ends any attempt before the source's consent, and what changes nothing."""
+    """Handle the events common to all undecided states, and ignore the rest."""
     match event:
         case EndGaveUp(_, reason) | EndLeft(_, reason):
             return _abort(reason)
@@ -257,11 +257,11 @@ def _deciding(state: Deciding, event: Event) -> tuple[State, tuple[Order, ...]]:
         case CommitRefused(reason):
             return _abort(reason)
         case _:
-            return state, ()  # the compare-and-set decides
+            return state, ()  # the compare-and-swap decides
 
 
 def _settle(decision: Decision) -> tuple[State, tuple[Order, ...]]:
-    # The one that may go on with the guest is told first.
+    # Notify the node that resumes the guest first.
     first = decision is Decision.ABORTED
     return Settled(decision), (TellDecided(first, decision), TellDecided(not first, decision))
 
@@ -306,22 +306,22 @@ def _reconciling(state: Reconciling, event: Event) -> tuple[State, tuple[Order, 
 
 
 def _judge(state: Reconciling, waited: bool) -> tuple[State, tuple[Order, ...]]:
-    """What both ends' words make of an attempt that was found open."""
+    """Continue, commit or abort an attempt that was found open, based on both nodes' reports."""
     source_heard = state.source.heard or state.consented
     if not waited and not (source_heard and state.target.heard):
         return state, ()
     source, target = state.source.report, state.target.report
     if source is None and not state.consented:
-        return _abort("the coordinator was restarted, and the source knows nothing of it")
+        return _abort("the coordinator restarted and the source has no record of the migration")
     if target is None:
-        return _abort("the coordinator was restarted, and the target knows nothing of it")
+        return _abort("the coordinator restarted and the target has no record of the migration")
     if state.consented or (source is not None and source.consented):
         if reached(target.step, Step.STORAGE):
             return Deciding(commit=True), (WriteCommit(),)
-        return _abort("the coordinator was restarted, and the target does not have all of it")
+        return _abort("the coordinator restarted and the target has not received the whole VM")
     return Travelling(heard=True), ()
 
 
 def reached(at: Step, least: Step) -> bool:
-    """Whether step `at` is `least` or a later one."""
+    """Return whether step `at` is `least` or later."""
     return int(at.value[1:]) >= int(least.value[1:])

@@ -1,4 +1,6 @@
-"""Leads the attempts: feeds their machines, carries out their orders, keeps what is seen."""
+"""Drives migration attempts: feeds their state machines, executes the actions and collects
+measurements.
+"""
 
 from dataclasses import dataclass, replace
 
@@ -65,7 +67,7 @@ SWITCHING = (Step.STOP_DECISION, Step.PAUSE, Step.LAST_PAGES, Step.STORAGE, Step
 
 @dataclass(slots=True)
 class Conducted:
-    """An attempt under way: its machine's state, and what was seen of it that no row holds yet."""
+    """An active attempt: its state, its progress and the measurements that are not stored yet."""
 
     state: State
     began_at: float
@@ -76,7 +78,7 @@ class Conducted:
 
 
 class Conductor:
-    """All attempts that are not closed."""
+    """Drives all attempts that are not closed."""
 
     def __init__(self, context: CoreContext) -> None:
         self._context = context
@@ -85,18 +87,23 @@ class Conductor:
 
     @property
     def is_awaited(self) -> bool:
-        """Whether a guest stands still, or is about to, for a decision that is not told yet. Of a
-        post-copy nothing is heard between the stop decision and the consent.
+        """Whether a guest is paused, or about to be, and waiting for a decision that is not sent
+        yet.
+
+        The stop decision counts too, because a post-copy reports nothing between it and the commit
+        request.
         """
         return any(
             under_way.step in SWITCHING and not isinstance(under_way.state, Settled | Closed)
             for under_way in self.attempts.values()
         )
 
-    # ---- beginning
+    # ---- Starting
 
     def resume_all(self) -> None:
-        """A new leader takes up what it finds: open attempts are reconciled, decided ones told."""
+        """Take over the stored attempts as a new leader: reconcile open ones and re-send
+        decisions.
+        """
         state = self._context.state
         self.attempts.clear()
         until = state.now + 2 * state.cache.timing.support_s
@@ -109,7 +116,7 @@ class Conductor:
             self._look_for_ends(row)
 
     def opened(self, row: AttemptRow) -> None:
-        """The attempt's row is written: S3 begins."""
+        """Start an attempt whose row was just written by asking the target to reserve memory."""
         state = self._context.state
         until = state.now + state.config.reserve_deadline_s
         self.attempts[row.id] = Conducted(Reserving(until), state.now)
@@ -118,16 +125,19 @@ class Conductor:
         self.estimates.attempt_opened(row)
         self._look_for_ends(row)
 
-    # ---- what happens
+    # ---- Events
 
     def said(self, agent: Agent, message: Reserved | Progress | Consented | GaveUp | Ended) -> None:
-        """What an end says counts only from the very life that takes part in the attempt."""
+        """Handle a message about an attempt.
+
+        Only the two participating incarnations are accepted.
+        """
         row = self._context.state.cache.unclosed.get(message.attempt)
         under_way = self.attempts.get(message.attempt)
         if isinstance(message, Ended):
             agent.orphans.pop(message.attempt, None)
         if row is None or under_way is None:
-            return  # an end that missed how it ended is out of the view, and learns that
+            return  # a node that missed the decision is out of the view and learns that instead
         is_source = agent.incarnation == row.source_incarnation
         if not is_source and agent.incarnation != row.target_incarnation:
             return
@@ -144,14 +154,14 @@ class Conductor:
             case Ended() if message.decision is row.decision:
                 self._recounted(under_way, message)
                 if not is_source and message.decision is Decision.COMMITTED:
-                    # Its guest runs: whoever asks next need not wait for a report to see that.
+                    # The guest is running, so the next request need not wait for a status report.
                     agent.online[row.vm] = Epoch(row.epoch + 1)
                 self.feed(row, EndEnded(is_source))
             case _:
                 pass
 
     def sampled(self, agent: Agent, message: WritesForecast) -> None:
-        """What was foretold of an attempt is kept with it, also when it comes late."""
+        """Add a prediction to its attempt's record, even if the attempt has already ended."""
         found = self.estimates.told(agent, message)
         if found is None:
             return
@@ -175,7 +185,7 @@ class Conductor:
         self.feed(row, SourceProgressed())
 
     def _recounted(self, under_way: Conducted, ended: Ended) -> None:
-        """What the record lacked as long as the guest would have waited for it."""
+        """Merge the measurements that the node deferred to keep them out of the blackout."""
         seen = under_way.seen
         under_way.seen = replace(
             seen,
@@ -187,7 +197,10 @@ class Conductor:
         )
 
     def _reached(self, under_way: Conducted, step: Step) -> None:
-        """The record keeps when this was heard of first. In post-copy S9 goes on beside S11."""
+        """Advance the current step and record when it was first reported.
+
+        In post-copy the last pages (S9) overlap the commit (S11), and do not move the step back.
+        """
         if (under_way.step, step) != (Step.COMMIT, Step.LAST_PAGES):
             under_way.step = step
         seen = under_way.seen
@@ -196,7 +209,9 @@ class Conductor:
             under_way.seen = replace(seen, steps=(*seen.steps, mark))
 
     def _hand_over(self, row: AttemptRow, under_way: Conducted) -> None:
-        """S10: the guest stands still, and disks of the VM's own group go to the target."""
+        """During the storage handover (S10), move the disks of the paused VM's group to the
+        target.
+        """
         vm = self._context.state.cache.vms.get(row.vm)
         if under_way.step is not Step.STORAGE or vm is None:
             return
@@ -205,14 +220,16 @@ class Conductor:
             self._context.writer.put(group_disks.HandOver(row.id), urgent=True)
 
     def returned(self, agent: Agent) -> None:
-        """The agent has said Hello: what it reports of each of its attempts, or nothing."""
+        """Pass a reconnected agent's reports to its attempts, and clean up its orphaned ones."""
         for row in list(self._context.state.cache.unclosed.values()):
             for is_source, incarnation in _ends(row):
                 if incarnation == agent.incarnation:
                     report = agent.attempts.get(row.id)
                     under_way = self.attempts.get(row.id)
                     if is_source and report is not None and under_way is not None:
-                        under_way.step = report.step  # a leader before this one may have heard it
+                        under_way.step = (
+                            report.step
+                        )  # the progress may have gone to an earlier leader
                     self.feed(row, EndReturned(is_source, report))
         for report in agent.attempts.values():
             for order in orphans.orders_for(
@@ -222,7 +239,7 @@ class Conductor:
                 self._context.send(agent, order)
 
     def look_for_ends(self) -> None:
-        """A view has come to hold: ends whose life is not in it are gone."""
+        """After a view is committed, notify each attempt of participants that are not in it."""
         for row in list(self._context.state.cache.unclosed.values()):
             self._look_for_ends(row)
 
@@ -232,11 +249,11 @@ class Conductor:
             node = row.source if is_source else row.target
             if not state.in_held_view(node, incarnation):
                 word = "source" if is_source else "target"
-                reason = f"node {node}, the {word}, was removed from the cluster"
+                reason = f"{word} node {node} was removed from the cluster"
                 self.feed(row, EndLeft(is_source, reason))
 
     def decided(self, attempt: AttemptId | None) -> None:
-        """The row says how it ends."""
+        """Handle a decision that was written to the attempt's row."""
         row = None if attempt is None else self._context.state.cache.attempts.get(attempt)
         if row is None or row.decision is Decision.OPEN or row.closed:
             return
@@ -244,7 +261,7 @@ class Conductor:
         self._look_for_ends(row)
 
     def refused(self, attempt: AttemptId, reason: str) -> None:
-        """The commit was not possible."""
+        """Handle a commit whose preconditions failed."""
         row = self._context.state.cache.attempts.get(attempt)
         if row is not None:
             self.feed(row, machine.CommitRefused(reason))
@@ -264,7 +281,10 @@ class Conductor:
             self.feed(row, TimePassed(self._context.state.now))
 
     def _keep(self, row: AttemptRow, under_way: Conducted) -> None:
-        """S14 may last, and the commit has not written what was seen."""
+        """Store the measurements of a committed attempt.
+
+        The commit omits them, and post-copy can take long.
+        """
         if row.decision is Decision.COMMITTED and under_way.seen.into(row) != row:
             self._context.writer.put(Keep(row.id, under_way.seen))
 
@@ -282,7 +302,7 @@ class Conductor:
         if under_way.state != before or isinstance(event, SourceProgressed):
             self._context.out.append(PublishProgress(row.id))
 
-    # ---- orders
+    # ---- Actions
 
     def _carry(self, row: AttemptRow, order: Order) -> None:
         context, under_way = self._context, self.attempts[row.id]
@@ -292,7 +312,7 @@ class Conductor:
             case TellMigrate():
                 self._tell_migrate(row)
             case WriteCommit():
-                # First of all that waits: the guest is paused until this is written.
+                # Urgent: the guest stays paused until this is written.
                 context.writer.put(Commit(row.id), urgent=True)
             case WriteAbort(reason):
                 context.writer.put(Abort(row.id, reason, seen=under_way.seen), urgent=True)
@@ -307,7 +327,7 @@ class Conductor:
         source = self._member(row.source, row.source_incarnation)
         vm = state.cache.vms.get(row.vm)
         if target is None or source is None or vm is None:
-            return  # told when it says Hello, or ended when it leaves
+            return  # re-sent when the node reconnects, or aborted when it leaves
         cluster = self._context.cluster
         message = Reserve(
             cluster,
@@ -357,7 +377,7 @@ class Conductor:
         node = row.source if is_source else row.target
         incarnation = row.source_incarnation if is_source else row.target_incarnation
         agent = state.agents.living(node, incarnation)
-        # The row that was written last is in the book, also when `row` is from before.
+        # `row` may be stale; the cache has the latest version.
         known = state.cache.attempts.get(row.id, row)
         if agent is not None:
             self._context.send(agent, self._decided_message(known, agent.incarnation, decision))

@@ -1,8 +1,9 @@
-"""What an agent still has of an attempt that no row keeps open, after a store was put back.
+"""Cleanup of attempts that agents still have but the store does not, after a store restore.
 
-A target's skeleton goes, and a source that has not consented is its own master again. A source
-that has consented may have lost its VM to a commit that the store has forgotten: it stops it, for
-only that is safe. A target that runs on such a commit is judged by what it reports of the VM.
+The target discards its partial VM. A source that has not requested the commit keeps running the VM.
+A source that has requested it may have lost the VM to a commit that the store no longer has, so the
+only safe action is to stop it. A target that runs the VM after such a commit is reconciled through
+its VM reports.
 """
 
 from coordinator.connectivity.agents import Agent
@@ -11,11 +12,11 @@ from protocol.messages import AttemptReport, Decided, StopVm
 from protocol.names import ClusterId, Decision, Epoch, Step
 
 AFTER_DECISION = (Step.RESUME, Step.ANNOUNCE, Step.PULL)
-FORGOTTEN = "no coordinator knows of this attempt any more"
+FORGOTTEN = "the coordinator no longer has a record of this attempt"
 
 
 def is_orphan(state: CoreState, agent: Agent, report: AttemptReport) -> bool:
-    """No open row is of this very attempt: ids may be given out again after a restore."""
+    """Return whether no open row matches the report. Ids can be reused after a restore."""
     row = state.cache.unclosed.get(report.attempt)
     if row is None or row.vm != report.vm:
         return True
@@ -26,7 +27,7 @@ def is_orphan(state: CoreState, agent: Agent, report: AttemptReport) -> bool:
 def orders_for(
     state: CoreState, cluster: ClusterId, agent: Agent, report: AttemptReport
 ) -> tuple[Decided | StopVm, ...]:
-    """What the agent is told; nothing where the VM's own reports say what is to be done."""
+    """Return the messages that end an orphaned attempt; none if VM reconciliation handles it."""
     if not is_orphan(state, agent, report) or report.step in AFTER_DECISION:
         return ()
     head = (cluster, state.term, agent.incarnation)
@@ -34,7 +35,7 @@ def orders_for(
     is_its_row = row is not None and row.vm == report.vm and row.epoch == report.epoch
     if is_its_row and row is not None and row.decision is Decision.COMMITTED:
         return ()
-    # The source keeps its epoch: nobody has been given a higher one by a decision of this row.
+    # The source keeps its epoch, because no decision of this row has issued a higher one.
     epoch = report.epoch if report.is_source else Epoch(report.epoch + 1)
     ended = Decided(*head, report.attempt, report.vm, epoch, Decision.ABORTED, FORGOTTEN)
     if report.is_source and report.consented:

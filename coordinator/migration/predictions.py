@@ -1,4 +1,4 @@
-"""Predictions in the words of the record, and what explains that it came otherwise."""
+"""Predictions as API data, and their comparison with the measured result."""
 
 from typing import Any
 
@@ -8,20 +8,23 @@ from protocol.messages import Figure, Forecast, RoundRecord, Savings, Spread, Wi
 from protocol.names import PAGE_BYTES, Outcome
 
 NEAR = 0.1
-"""Within this share of what was foretold nothing needs to be explained."""
+"""A relative error up to this needs no explanation."""
 
 BUSY_CPU = 0.9
-"""From this share of a processor on a stream is held up by its own work."""
+"""A stream that uses more than this fraction of a processor is CPU-bound."""
 
 LEAST_SHARE = 0.01
-"""Headers alone are some thousandths: of less nobody says how many times as much it was."""
+"""The floor for the predicted fraction of bytes sent.
+
+Headers alone take a few thousandths, so a ratio against less is meaningless.
+"""
 
 SAVINGS = ("kept_share", "packed_share", "delta_share")
 Data = dict[str, Any]
 
 
 def predicted_data(row: AttemptRow) -> Data | None:
-    """What was foretold; `bounds` are least, most, and the limit that the policy's rules set."""
+    """Return the attempt's prediction. `bounds` are least, most and the policy's limit."""
     if (prediction := row.predicted) is None:
         return None
     told, way = prediction.forecast, prediction.way
@@ -47,7 +50,7 @@ def _bounds(figure: Figure) -> list[float]:
 
 
 def explained_data(row: AttemptRow) -> Data | None:
-    """How far off it was, and why; None where there is nothing to compare."""
+    """Return the prediction error and its causes, or None if there is nothing to compare."""
     prediction = row.predicted
     if prediction is None or row.blackout_s is None:
         return None
@@ -71,10 +74,10 @@ def explained_data(row: AttemptRow) -> Data | None:
 
 
 def measured(row: AttemptRow) -> dict[str, float]:
-    """The figures that are foretold, as they came: without waiting for a place or for a
-    coordinator, and without verifying.
+    """Return the measured figures, excluding queueing, waiting for a coordinator and
+    verification.
     """
-    assert row.ended_at is not None, "only what is over is measured"
+    assert row.ended_at is not None, "only an attempt that has ended can be measured"
     verifying = sum(seconds for name, seconds in row.parts if name == "verify")
     total = row.ended_at - row.asked_at - row.waited_s - verifying
     return {
@@ -86,7 +89,7 @@ def measured(row: AttemptRow) -> dict[str, float]:
 
 
 def _off(was: float, likely: float) -> float:
-    """How much more it was than foretold, as a share of what it was."""
+    """Return (measured - predicted) / measured."""
     return (was - likely) / max(was, 1e-9)
 
 
@@ -95,7 +98,7 @@ def _inside(was: float, figure: Figure) -> bool:
 
 
 def _speed(row: AttemptRow, prediction: Prediction) -> float:
-    """The wire's speed against the likely one; 1 is as foretold."""
+    """Return measured / predicted throughput."""
     copied = [record for record in row.rounds if record.seconds > 0 and _tells_speed(record)]
     if not copied:
         return 1.0
@@ -105,12 +108,14 @@ def _speed(row: AttemptRow, prediction: Prediction) -> float:
 
 
 def _tells_speed(record: RoundRecord) -> bool:
-    """Where hardly a page had to travel it is not the wire that took the time."""
+    """Return whether the round measures throughput, which it does not if most pages were
+    skipped.
+    """
     return 2 * (record.kept_pages + record.delta_pages) < record.pages
 
 
 def _travelled(row: AttemptRow, prediction: Prediction) -> float:
-    """What travelled of the pages of the first round that are not zero; 1 is as foretold."""
+    """Return measured / predicted bytes sent for the first round's non-zero pages."""
     first = row.rounds[0]
     page_bytes = (first.pages - first.zero_pages) * PAGE_BYTES
     savings, told = prediction.way.savings, prediction.packed_share
@@ -121,13 +126,13 @@ def _travelled(row: AttemptRow, prediction: Prediction) -> float:
 
 
 def _writing(row: AttemptRow, prediction: Prediction) -> float:
-    """What the guest wrote in the first round; 1 is as foretold."""
+    """Return measured / predicted pages dirtied in the first round."""
     wrote, expected = row.rounds[0].dirty_pages_at_end, prediction.forecast.first_dirty_pages
     return 1.0 if max(wrote, expected) < 1 else wrote / max(expected, 1.0)
 
 
 def _cpu_share(row: AttemptRow) -> float:
-    """How busy each stream kept a processor."""
+    """Return the average CPU utilization per stream."""
     seconds = sum(record.seconds for record in row.rounds) * max(row.travel.streams, 1)
     return sum(record.cpu_s for record in row.rounds) / seconds if seconds > 0 else 0.0
 
@@ -135,24 +140,26 @@ def _cpu_share(row: AttemptRow) -> float:
 def sentence(
     errors: dict[str, float], goodput: float, dirtying: float, travelled: float, cpu: float
 ) -> str:
-    """What explains the difference, for a person."""
+    """Explain the prediction error in one sentence."""
     if max(abs(errors[name]) for name in ("total_s", "wire_bytes")) <= NEAR:
-        return "As foretold."
+        return "As predicted."
     why = []
     if abs(goodput - 1) > NEAR:
-        why.append(f"the wire carried {goodput:.2f} times what was reckoned with")
+        why.append(f"throughput was {goodput:.0%} of the estimate")
     if abs(dirtying - 1) > NEAR:
-        why.append(f"the guest wrote {dirtying:.2f} times as much in the first round")
+        why.append(f"the guest dirtied {dirtying:.0%} of the predicted memory in the first round")
     if abs(travelled - 1) > NEAR:
-        why.append(f"{travelled:.2f} times as much of its pages had to travel")
+        why.append(f"the first round sent {travelled:.0%} of the predicted bytes")
     if cpu > BUSY_CPU:
-        why.append(f"the streams kept their processors busy for {cpu * 100:.0f} % of the time")
+        why.append(f"the streams were CPU-bound ({cpu:.0%} busy)")
     if not why:
-        why.append("rounds and wire were as foretold, so it is what lies around them")
-    return f"Total {errors['total_s']:+.0%} against the forecast: {', and '.join(why)}."
+        why.append(
+            "throughput and dirty rate were as predicted, so the difference is in the overhead"
+        )
+    return f"Total time {errors['total_s']:+.0%} against the prediction: {', and '.join(why)}."
 
 
-# ---- for who asks before
+# ---- Responses to estimate requests
 
 
 def forecast_data(told: Forecast) -> Data:
@@ -170,7 +177,7 @@ def spread_data(spread: Spread) -> Data:
 
 
 def savings_data(savings: Savings | None) -> Data | None:
-    """None where every page travels as it is."""
+    """Return the savings as API data, or None if every page is sent in full."""
     if savings is None:
         return None
     told = {name: getattr(savings, name) for name in SAVINGS}

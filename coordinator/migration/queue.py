@@ -1,4 +1,4 @@
-"""The migrations that wait: in which order they begin, and what they keep from others."""
+"""The migration queue: the order in which attempts start, and the slots that they reserve."""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator
@@ -16,32 +16,37 @@ from protocol.names import NodeName, Priority, VmName
 Start = tuple[VmRow, NodeName]
 
 FOR_A_PLACE = frozenset({"node-busy", "vm-busy"})
-"""Refusals that end with a migration: who waits for one keeps its nodes' places."""
+"""Refusals that clear when a migration ends.
+
+An attempt queued for one reserves its nodes' slots.
+"""
 
 WAITS = FOR_A_PLACE | {
     *("vm-pending", "disk-pending", "vm-storage-moving"),
     *("source-unreachable", "node-unreachable", "node-joining"),
 }
-"""Refusals that end by themselves."""
+"""Refusals that clear without operator action."""
 
-AFTER_OTHERS = "Others go before it: wait for its turn."
+AFTER_OTHERS = "Other migrations are ahead of it in the queue."
 
 
 def in_order(cache: StoreCache) -> list[QueuedRow]:
-    """By priority; of the same priority, who asked first."""
+    """Return the queue by priority, then by order of request."""
     return sorted(cache.queued.values(), key=lambda row: (row.priority.rank, row.id))
 
 
 def ahead_of(cache: StoreCache, priority: Priority) -> list[QueuedRow]:
-    """Who goes before one that is asked for now."""
+    """Return the queued attempts that would go before a new one of this priority."""
     return [row for row in in_order(cache) if row.priority.rank <= priority.rank]
 
 
 def looked_at(
     state: CoreState, rows: Iterable[QueuedRow], kept: Counter[NodeName]
 ) -> Iterator[tuple[QueuedRow, Start | Declined]]:
-    """What may begin now, and why the others wait. In `kept` are the places that are spoken for, so
-    that many small ones do not keep a great one waiting for ever.
+    """Yield each queued attempt with its VM and target, or the reason why it cannot start.
+
+    Updates `reserved` with the slots claimed so far, so that later attempts cannot starve earlier
+    ones.
     """
     for row in rows:
         checked = admission.migration_target(state, row.vm, row.target, kept)
@@ -55,7 +60,7 @@ def looked_at(
 
 
 def kept_by(state: CoreState, rows: Iterable[QueuedRow]) -> Counter[NodeName]:
-    """How many places of each node are spoken for by these."""
+    """Count the slots that these queued attempts reserve on each node."""
     kept: Counter[NodeName] = Counter()
     for _ in looked_at(state, rows, kept):
         pass
@@ -67,7 +72,7 @@ def waiting_for(cache: StoreCache, vm: VmName) -> QueuedRow | None:
 
 
 def as_attempt(state: CoreState, row: QueuedRow, reason: str) -> AttemptRow:
-    """What stands in its record before it has begun, or if it never does."""
+    """Return the record of an attempt that has not started."""
     attempt = unbegun(state, row.id, row.vm, row.target, row.policy, row.verify)
     return replace(
         attempt,

@@ -1,4 +1,4 @@
-"""What is kept of every attempt, in the words of the contract for scripts."""
+"""The record of a migration attempt, with the field names of the public API."""
 
 from collections.abc import Iterable
 from typing import Any
@@ -17,7 +17,7 @@ PART_ORDER = ("pause", "last pages", "verify", "storage", "commit", "resume", "a
 def merged(
     known: tuple[tuple[str, float], ...], more: Iterable[Part]
 ) -> tuple[tuple[str, float], ...]:
-    """Parts of the blackout in their order; a part that is told again is not added twice."""
+    """Merge blackout parts into their standard order. A repeated part replaces the earlier one."""
     parts = {**dict(known), **{part.name: part.seconds for part in more}}
     rank = {name: index for index, name in enumerate(PART_ORDER)}
     return tuple(sorted(parts.items(), key=lambda part: rank.get(part[0], len(rank))))
@@ -26,9 +26,9 @@ def merged(
 def with_rounds(
     rounds: tuple[RoundRecord, ...], more: Iterable[RoundRecord]
 ) -> tuple[RoundRecord, ...]:
-    """`rounds` with more; one that is told again takes the place of that of the same number.
+    """Merge `more` into `rounds`. A repeated round number replaces the earlier record.
 
-    In one go: a paused guest waits for it, maybe after hundreds of them.
+    Done in one pass, because there may be hundreds of rounds and a paused guest may be waiting.
     """
     kept = {record.round: record for record in (*rounds, *more)}
     return tuple(kept[number] for number in sorted(kept))
@@ -42,7 +42,7 @@ def unbegun(
     policy: str,
     verify: Verify,
 ) -> AttemptRow:
-    """The row of an attempt in which no life of a node takes part yet, asked for now."""
+    """Return the row of a newly requested attempt, not yet bound to any node incarnation."""
     here = state.cache.vms.get(vm)
     return AttemptRow(
         id=attempt,
@@ -59,20 +59,25 @@ def unbegun(
 
 
 def goodput_bytes_per_s(rounds: tuple[RoundRecord, ...]) -> float:
-    """Guest memory moved per second of copying, whatever it took on the wire."""
+    """Return the guest memory transferred per second of copying, regardless of the bytes on the
+    wire.
+    """
     seconds = sum(record.seconds for record in rounds)
     pages = sum(record.pages for record in rounds)
     return pages * PAGE_BYTES / seconds if seconds > 0 else 0.0
 
 
 def rate_bytes_per_s(row: AttemptRow) -> int:
-    """The least limit that applies to it, also of the network that it goes over; 0: none does."""
+    """Return the lowest limit that applies to the attempt, including its network's; 0 for none."""
     on_network = 0 if row.network is None else dict(row.rates).get(row.network, 0)
     return options.least(row.travel.rate_bytes_per_s, on_network)
 
 
 def record_of(row: AttemptRow) -> dict[str, Any]:
-    """The record of the attempt: None is not known (yet), `blackout_s` the sum of its parts."""
+    """Return the attempt's record.
+
+    None means unknown so far; `blackout_s` is the sum of the parts.
+    """
     ended = row.ended_at
     return {
         "attempt": row.id,

@@ -1,7 +1,8 @@
-"""What earlier migrations of a VM say of the bytes that its pages need not take on the wire.
+"""Estimates of the bytes saved by compression, deltas and cached images, from a VM's earlier
+migrations.
 
-They are held against migrations whose pages travelled by the same choices, and at a like rate where
-it is the rate that decides whether packing pays. What was never seen is as wide as it can be.
+Only migrations with the same options are compared. Automatic compression depends on the rate, so it
+also requires a similar rate limit. Without history, the estimate has the widest possible range.
 """
 
 from collections.abc import Iterator, Sequence
@@ -16,10 +17,12 @@ from protocol.migration_options import Compress, MigrationOptions
 from protocol.names import PAGE_BYTES, NodeName
 
 TELLING_PAGES = 256
-"""A round of fewer pages that are not zero says nothing of the others."""
+"""A round with fewer non-zero pages is too small a sample."""
 
 CHEAP_BYTES = PAGE_BYTES // 8
-"""A page that takes no more on the wire is as slow as those who look at it."""
+"""A page that takes at most this many bytes on the wire is limited by processing, not by the
+link.
+"""
 
 SAME_RATE = 2.0
 NOTHING, ALL = Spread(0.0, 0.0, 0.0), Spread(1.0, 1.0, 1.0)
@@ -30,7 +33,7 @@ LOOKED_AT_PAGE_S = Spread(4e-6, 1e-6, 2e-5)
 def savings(
     state: CoreState, vm: VmRow, target: NodeName | None, travel: MigrationOptions
 ) -> Savings | None:
-    """None where every page travels as it is."""
+    """Estimate the savings, or return None if every page is sent in full."""
     packs, keeps = travel.compress is not Compress.OFF, has_image(state, vm, target, travel)
     if not (packs or keeps or travel.delta_bytes):
         return None
@@ -47,7 +50,7 @@ def savings(
 def has_image(
     state: CoreState, vm: VmRow, target: NodeName | None, travel: MigrationOptions
 ) -> bool:
-    """Whether the target has said that it keeps this very memory."""
+    """Return whether the target has reported a cached image of this VM's memory."""
     agent = state.agents.at(target)
     return travel.kept and agent is not None and agent.kept.get(vm.name) == vm.spec.memory_bytes
 
@@ -69,13 +72,13 @@ def _seen(shares: Sequence[float]) -> Spread | None:
 
 
 def _share(shares: Sequence[float], without: Spread, may_be: float) -> Spread:
-    """As it was seen, but it may turn out to be `may_be`, whatever was seen."""
+    """Return the observed spread, or `default`, widened to include `worst_case`."""
     seen = _seen(shares) or without
     return Spread(seen.likely, min(seen.least, may_be), max(seen.most, may_be))
 
 
 def _full(record: RoundRecord) -> int:
-    """The pages of a round that are not zero."""
+    """Count the non-zero pages of a round."""
     return record.pages - record.zero_pages
 
 
@@ -90,14 +93,18 @@ def _packed_shares(rows: Sequence[AttemptRow]) -> list[float]:
 
 
 def _packed_share(row: AttemptRow) -> float | None:
-    """What was left of the pages of the first round that travelled."""
+    """Return the compression ratio of the pages sent in the first round, or None if there were too
+    few.
+    """
     first = row.rounds[0]
     pages = _full(first) - first.kept_pages
     return first.wire_bytes / (pages * PAGE_BYTES) if pages >= TELLING_PAGES else None
 
 
 def _delta_shares(rows: Sequence[AttemptRow]) -> list[float]:
-    """Of later rounds, beside what pages take that are new to the target."""
+    """Return the bytes per page in later rounds, relative to pages that are sent without a
+    delta.
+    """
     shares = []
     for row in rows:
         later = [record for record in row.rounds[1:] if not record.throttle]
@@ -113,7 +120,9 @@ def _page_costs(rows: Sequence[AttemptRow]) -> list[float]:
 
 
 def _page_costs_of(row: AttemptRow) -> Iterator[float]:
-    """What pages took that had next to nothing to travel, where no limit made them wait."""
+    """Yield the processing time per page in rounds that sent almost no bytes and were not
+    rate-limited.
+    """
     limit = options.least(rate_bytes_per_s(row))
     for record in row.rounds:
         pages = _full(record)

@@ -1,4 +1,4 @@
-"""Lets those migrations begin that have waited, whenever there is a place for them."""
+"""Starts queued migrations as slots become free."""
 
 from collections import Counter
 from dataclasses import dataclass, replace
@@ -17,7 +17,7 @@ from protocol.names import AttemptId, NodeName
 
 @dataclass(frozen=True, slots=True)
 class Begin(InternalPlan):
-    """S2 of one that has waited: its attempt, or the record of why there will be none."""
+    """Repeat admission for a queued attempt: open it, leave it queued, or record its refusal."""
 
     attempt: AttemptId
 

@@ -1,1 +1,5 @@
-"""Why something took its time, ended as it did, or is where it is."""
+"""The analysis behind `hvlab why`: it explains durations, outcomes and placement from records and
+the event log.
+
+Start with `attempts` and `vms`, the two entry points. `causes` defines their result types.
+"""

@@ -1,4 +1,4 @@
-"""Why an attempt took its time, stopped its guest for so long, or came to nothing."""
+"""Explanation of a migration attempt: its outcome, duration, blackout and prediction error."""
 
 from collections.abc import Sequence
 
@@ -20,9 +20,9 @@ ENDINGS = {
 def why_attempt(
     record: Record, beside: Sequence[Record], log: Sequence[Record]
 ) -> tuple[str, tuple[Answer, ...]]:
-    """What it was, and an answer to each question that it leaves open.
+    """Return a summary of the attempt and the answers that apply to it.
 
-    `beside`: the other attempts; `log`: the event log from when it was asked for until its end.
+    `others` are the other attempts. `log` is the event log from the request to the end.
     """
     own = [event for event in log if event["attempt"] == record["attempt"]]
     led = [event for event in log if event["attempt"] is None]
@@ -36,17 +36,20 @@ def why_attempt(
 
 
 def told(record: Record) -> str:
-    """Which attempt, who wanted it, and how it ended."""
+    """Return a sentence that names the attempt, its outcome and why it was started."""
     where = f"from {record['source']}"
     if record["target"]:
         where += f" to {record['target']}"
-    asked = record["because"] or "an operator asked for it"
+    asked = record["because"] or "an operator requested it"
     what = f"Migration {record['attempt']} of {record['vm']} {where}"
     return f"{what} {ENDINGS[record['outcome']]}; {asked}."
 
 
 def forecast(record: Record) -> Answer | None:
-    """Why it came otherwise than foretold; None if it did not, or nothing was foretold."""
+    """Explain a result outside the predicted bounds.
+
+    Return None if it is inside or there is no prediction.
+    """
     explained = record["explained"]
     if explained is None or explained["within_bounds"]:
         return None
@@ -54,7 +57,10 @@ def forecast(record: Record) -> Answer | None:
 
 
 def ending(record: Record, log: Sequence[Record]) -> Answer | None:
-    """What ended it, with what went wrong meanwhile at either end; None for one that completed."""
+    """Explain why the attempt did not complete, citing problems on both nodes.
+
+    Return None if it did.
+    """
     if record["outcome"] == "completed" or not record["reason"]:
         return None
     ends = (record["source"], record["target"])
@@ -66,6 +72,6 @@ def ending(record: Record, log: Sequence[Record]) -> Answer | None:
         and event["node"] in (None, *ends)
         and event["group"] in (None, record["vm"])
     )
-    how = f"It {ENDINGS[record['outcome']]}." if record["outcome"] else "It waits for its turn."
+    how = f"It {ENDINGS[record['outcome']]}." if record["outcome"] else "It is queued."
     cause = Cause(record["outcome"] or "queue", sentence(record["reason"]), evidence=wrong)
     return Answer("outcome", how, (cause,))

@@ -1,4 +1,4 @@
-"""Why a guest stood still for as long as it did while it was migrated."""
+"""Breakdown of a migration's blackout."""
 
 from collections.abc import Sequence
 
@@ -9,19 +9,21 @@ from protocol.names import PAGE_BYTES
 from protocol.units import format_duration, format_rate, format_size
 
 PARTS = {
-    "pause": "The guest came to a stop, and its disk answered what was under way.",
-    "verify": "Both memories were compared, since that was asked for (--verify).",
-    "storage": "The target made its storage ready.",
-    "commit": "The coordinator wrote the decision, and both nodes heard of it.",
-    "resume": "The guest was begun on the target.",
-    "announce": "Clients were told where it is now.",
+    "pause": "The guest was paused and its pending disk I/O completed.",
+    "verify": "Source and target memory were compared (--verify).",
+    "storage": "The target prepared its storage.",
+    "commit": "The coordinator stored the decision and notified both nodes.",
+    "resume": "The guest was resumed on the target.",
+    "announce": "The VM's new location was announced to clients.",
 }
-"""But for the last pages, which have more to tell."""
+"""Descriptions of the blackout parts. "last pages" is described by `_last_pages`."""
 
 
 def blackout(record: Record, log: Sequence[Record]) -> Answer | None:
-    """The parts of the pause, with what is behind them; None where the guest never stood, or where
-    its source was lost before it told its parts.
+    """Explain each part of the blackout.
+
+    Returns None if the guest was never paused, or if the source was lost before it reported the
+    parts.
     """
     whole_s = record["blackout_s"]
     if whole_s is None:
@@ -32,15 +34,15 @@ def blackout(record: Record, log: Sequence[Record]) -> Answer | None:
             causes.append(_last_pages(record, passes, seconds))
             continue
         led = tuple(line(one) for one in log if one["id"] == LEADS) if part == "commit" else ()
-        causes.append(Cause(part, PARTS.get(part, f"It was busy with {part}."), seconds, led))
+        causes.append(Cause(part, PARTS.get(part, f"Time spent in {part}."), seconds, led))
     return weighed(
-        "blackout", f"The guest stood still for {format_duration(whole_s)}.", whole_s, causes
+        "blackout", f"The guest was paused for {format_duration(whole_s)}.", whole_s, causes
     )
 
 
 def _last_pages(record: Record, passes: Passes, seconds: float) -> Cause:
     if passes.last is None or not passes.last.pages:
-        return Cause("last-pages", "The target made sure that it had all pages.", seconds)
+        return Cause("last-pages", "The target confirmed that it had all pages.", seconds)
     left, speed = format_size(passes.last.pages * PAGE_BYTES), format_rate(wire_rate([passes.last]))
     evidence = []
     if record["decision"] == "committed" and record["reason"]:
@@ -48,6 +50,6 @@ def _last_pages(record: Record, passes: Passes, seconds: float) -> Cause:
     if passes.live:
         before = passes.live[-1]
         wrote = format_size(before.dirty_pages_at_end * PAGE_BYTES)
-        evidence.append(f"It had written {wrote} while round {before.round} travelled.")
-    words = f"{left} that the target did not have yet travelled at {speed}."
+        evidence.append(f"The guest dirtied {wrote} during round {before.round}.")
+    words = f"The remaining {left} were sent at {speed}."
     return Cause("last-pages", words, seconds, tuple(map(Evidence, evidence)))

@@ -1,19 +1,19 @@
-"""What explains a time or an end: causes with their evidence, the weightiest first."""
+"""Answers, causes and evidence. Their field names appear in the API."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
 Record = Mapping[str, Any]
-"""An attempt, a VM or a line of the event log, in the words of the HTTP API."""
+"""An attempt, a VM or an event, as the HTTP API returns it."""
 
 NOTICED_S = 0.0005
-"""What took less is no cause of anything."""
+"""Causes that took less time are omitted."""
 
 
 @dataclass(frozen=True, slots=True)
 class Evidence:
-    """What the records say; `at` and `event` are the time and the id of a line of the log."""
+    """A recorded fact. For an event, `at` and `event` are its time and id."""
 
     text: str
     at: float | None = None
@@ -22,9 +22,10 @@ class Evidence:
 
 @dataclass(frozen=True, slots=True)
 class Cause:
-    """`seconds`: so much of the time in question; None where the question is no time.
+    """One cause. `seconds` is the time attributed to it, or None if the answer is not about a
+    duration.
 
-    `share` is of the whole time, and set by `weighed`.
+    `share` is its fraction of the total, set by `rank_causes`.
     """
 
     code: str
@@ -36,8 +37,9 @@ class Cause:
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """`about` is what was asked, such as `blackout`. `unrecorded`: what one would like to know
-    besides, and no record tells.
+    """The answer on one topic (`about`), such as `blackout`.
+
+    `unrecorded` lists what the records lack.
     """
 
     about: str
@@ -54,15 +56,16 @@ def weighed(
     causes: Iterable[Cause],
     unrecorded: tuple[str, ...] = (),
 ) -> Answer:
-    """The answer for a time of so many `seconds`. The shares of its causes add up to 1: what they
-    leave of the time is a cause of its own.
+    """Build the answer for a duration, with the largest cause first.
+
+    Unexplained time becomes an extra cause, so the shares add up to 1.
     """
     found = [cause for cause in causes if (cause.seconds or 0.0) >= NOTICED_S]
     known_s = sum(cause.seconds or 0.0 for cause in found)
     if seconds - known_s >= NOTICED_S:
-        rest = "What took the rest was not recorded."
+        rest = "The remaining time is not covered by the records."
         found.append(Cause("unrecorded", rest, seconds - known_s))
-    # The clocks of several machines went into this, so the parts may be more than the whole.
+    # The parts come from several machines' clocks, so their sum may exceed the total.
     whole_s = sum(cause.seconds or 0.0 for cause in found)
     shared = [replace(cause, share=(cause.seconds or 0.0) / whole_s) for cause in found]
     ranked = sorted(shared, key=lambda cause: -(cause.seconds or 0.0))
@@ -70,5 +73,5 @@ def weighed(
 
 
 def sentence(text: str) -> str:
-    """A reason as it stands in a record, which may be a part of a sentence."""
+    """Turn a recorded reason, which may be a fragment, into a full sentence."""
     return f"{text[:1].upper()}{text[1:].removesuffix('.')}."

@@ -1,10 +1,10 @@
-"""Lines of the event log that explain something, by their ids."""
+"""The ids of the events that explanations use."""
 
 from coordinator.why.causes import Evidence, Record
 
 JOINED, REMOVED = 1062, 1135
 MEMBERSHIP = (JOINED, REMOVED)
-"""Of nodes; all others are of groups, but for LEADS."""
+"""Node events. All other ids here are group events, except LEADER_ELECTED."""
 
 CREATED, STARTING, ONLINE, STOPPING, OFFLINE = 9030, 1200, 1201, 1203, 1204
 FAILED, STAYS_FAILED, RETRIED, FAILS_OVER = 1069, 1254, 9033, 1153

@@ -1,4 +1,4 @@
-"""The last time that a VM did not run, stage by stage, as the event log tells it."""
+"""Breakdown of a VM's last outage into stages, from the event log."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
@@ -8,40 +8,43 @@ from coordinator.why.causes import Answer, Cause, Evidence, Record, weighed
 from coordinator.why.lines import line
 from protocol.units import format_duration
 
-HOMELESS = ("failed", "It had failed, and had no node to run on yet.")
+HOMELESS = ("failed", "It had failed and was not yet assigned to a node.")
 STAGES = {
     lines.FAILED: HOMELESS,
     lines.FAILS_OVER: HOMELESS,
     lines.RETRIED: HOMELESS,
-    lines.STAYS_FAILED: ("stayed-failed", "It had failed too often, and was left alone."),
-    lines.WITHOUT_PLACE: ("no-place", "There was no place for it."),
+    lines.STAYS_FAILED: (
+        "stayed-failed",
+        "It exceeded its failure limit and was left in the failed state.",
+    ),
+    lines.WITHOUT_PLACE: ("no-place", "No node could host it."),
     lines.STOPPING: ("stopping", "It was being stopped."),
-    lines.OFFLINE: ("off", "It was off until somebody wanted it to run."),
-    lines.MOVING: ("moving", "It was on its way to another node."),
+    lines.OFFLINE: ("off", "It was off until a start was requested."),
+    lines.MOVING: ("moving", "It was moving to another node."),
     lines.STARTING: ("starting", "{node} started it."),
 }
-"""What the time behind an event went by with."""
+"""The cause to which the time after each event is attributed."""
 
 BEGINNINGS = (lines.FAILED, lines.STOPPING, lines.OFFLINE)
 
 
 @dataclass(frozen=True, slots=True)
 class Outage:
-    """The events that its stages began with; `until` is None while it lasts."""
+    """The events that start each stage of an outage. `until` is None while it lasts."""
 
     events: tuple[Record, ...]
     until: float | None
 
     @property
     def began_at(self) -> float:
-        """Of a node that was lost it is known when it was last heard."""
+        """The start of the outage. For a lost node, this is when it last reported."""
         first = self.events[0]
         since: float | None = first.get("since")
         return float(first["at"]) if since is None else since
 
 
 def last_outage(events: Sequence[Record]) -> Outage | None:
-    """The newest one in the lines of one group, oldest first; None if it always ran."""
+    """Return the latest outage in one group's events (oldest first), or None if there is none."""
     found, under_way = None, list[Record]()
     for event in events:
         if event["id"] == lines.ONLINE and under_way:
@@ -52,7 +55,7 @@ def last_outage(events: Sequence[Record]) -> Outage | None:
 
 
 def downtime(name: str, log: Sequence[Record], now: float) -> Answer | None:
-    """Why the VM did not run for as long as that. `log`: its lines and those of the membership."""
+    """Explain the VM's last outage. `log` has its events and the membership events."""
     outage = last_outage([event for event in log if event["group"] == name])
     if outage is None:
         return None
@@ -66,13 +69,15 @@ def downtime(name: str, log: Sequence[Record], now: float) -> Answer | None:
         seconds = (known.seconds or 0.0) + end - event["at"]
         evidence = tuple(dict.fromkeys((*known.evidence, line(event))))
         causes[code] = replace(known, seconds=seconds, evidence=evidence)
-    said = "It has not run for" if outage.until is None else "When it last did not run, that took"
+    said = "It has been down for" if outage.until is None else "Its last outage took"
     words = f"{said} {format_duration(whole_s)}. {first['text']}"
     return weighed("downtime", words, whole_s, causes.values(), _unrecorded(first, log))
 
 
 def _silent(lost: Record, log: Sequence[Record]) -> Cause:
-    """Nobody may start it elsewhere while it may still run where it was."""
+    """Return the wait for a lost node's lease to expire, before which the VM must not start
+    elsewhere.
+    """
     node, since = lost["node"], lost["since"]
     removed = [
         line(event)
@@ -81,14 +86,20 @@ def _silent(lost: Record, log: Sequence[Record]) -> Cause:
         and event["node"] == node
         and since <= event["at"] <= lost["at"]
     ]
-    heard = Evidence(f"{node} was heard for the last time.", since)
-    words = f"{node} was silent, and its guests could have run until its lease had run out."
+    heard = Evidence(f"Last contact with {node}.", since)
+    words = (
+        f"{node} stopped responding, and its guests could have kept running until its lease "
+        "expired."
+    )
     return Cause("silent", words, lost["at"] - since, (heard, *removed))
 
 
 def _unrecorded(first: Record, log: Sequence[Record]) -> tuple[str, ...]:
     if first.get("since") is not None:
-        return ("How long its guest ran on after its node was last heard nobody recorded.",)
+        return (
+            "How long the guest kept running after the last contact with its node was not "
+            "recorded.",
+        )
     membership = [
         event["id"]
         for event in log
@@ -97,5 +108,7 @@ def _unrecorded(first: Record, log: Sequence[Record]) -> tuple[str, ...]:
         and event["at"] <= first["at"]
     ]
     if first["id"] == lines.FAILED and membership[-1:] == [lines.REMOVED]:
-        return ("When its node was last heard nobody recorded, so it may have been longer.",)
+        return (
+            "The last contact with its node was not recorded, so the outage may have been longer.",
+        )
     return ()

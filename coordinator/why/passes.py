@@ -1,9 +1,9 @@
-"""The rounds of a record, apart, and what they say of the guest and of the wire."""
+"""An attempt's rounds by phase, and the throughput and dirty rates derived from them."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from coordinator.migration.history import HELD_DOWN, TELLING_BYTES, UNTOLD
+from coordinator.migration.history import HELD_DOWN, NO_HISTORY_PREFIXES, TELLING_BYTES
 from coordinator.migration.predictions import BUSY_CPU, NEAR
 from coordinator.why.causes import Record
 from protocol.messages import RoundRecord
@@ -12,7 +12,7 @@ from protocol.names import PAGE_BYTES, Step
 
 @dataclass(frozen=True, slots=True)
 class Passes:
-    """`live`: the guest ran on; `last`: it stood still; `pulled`: it ran on the target already."""
+    """Rounds by phase: `live` in pre-copy, `last` with the guest paused, `pulled` in post-copy."""
 
     live: tuple[RoundRecord, ...]
     last: RoundRecord | None = None
@@ -29,18 +29,20 @@ def passes_of(record: Record) -> Passes:
 
 
 def wire_rate(rounds: Sequence[RoundRecord]) -> float:
-    """What the wire carried, in bytes per second; 0 where nothing did."""
+    """Return the throughput in bytes per second, or 0 if the rounds took no time."""
     seconds = sum(one.seconds for one in rounds)
     return sum(one.wire_bytes for one in rounds) / seconds if seconds > 0 else 0.0
 
 
 def written_rate(one: RoundRecord) -> float:
-    """What the guest wrote while that round travelled, each page counted once."""
+    """Return the bytes dirtied per second during a round, counting each page once."""
     return one.dirty_pages_at_end * PAGE_BYTES / one.seconds if one.seconds > 0 else 0.0
 
 
 def outpaced_from(rounds: Sequence[RoundRecord]) -> RoundRecord | None:
-    """The round from which on the guest wrote at least nine tenths of what was sent, to the end."""
+    """Return the first of the final consecutive rounds in which the guest dirtied at least 90% of
+    what was sent.
+    """
     found = None
     for one in reversed(rounds):
         if one.dirty_pages_at_end < 0.9 * one.pages:
@@ -50,15 +52,17 @@ def outpaced_from(rounds: Sequence[RoundRecord]) -> RoundRecord | None:
 
 
 def usual_rate(record: Record) -> float:
-    """How fast earlier migrations found the wire, or a limit lets it be; 0 where none tells."""
+    """Return the throughput expected from earlier migrations or a limit, or 0 if it was only
+    assumed.
+    """
     told = record["predicted"]
-    if told is None or told["basis"].startswith(UNTOLD):
+    if told is None or told["basis"].startswith(NO_HISTORY_PREFIXES):
         return 0.0
     return float(told["wire_bytes_per_s"])
 
 
 def lost_s(rounds: Sequence[RoundRecord], usual_bytes_per_s: float) -> float:
-    """What the rounds would have been shorter by, had the wire been as fast as usual."""
+    """Return the time that the rounds would have saved at the expected throughput."""
     if not usual_bytes_per_s:
         return 0.0
     lost = ((one, one.seconds - one.wire_bytes / usual_bytes_per_s) for one in rounds)
@@ -66,14 +70,16 @@ def lost_s(rounds: Sequence[RoundRecord], usual_bytes_per_s: float) -> float:
 
 
 def _tells(one: RoundRecord) -> bool:
-    """Where hardly a page had to travel it is not the wire that took the time."""
+    """Return whether the round measures throughput, which it does not if most pages were
+    skipped.
+    """
     spared = one.zero_pages + one.kept_pages + one.delta_pages
     return one.wire_bytes >= TELLING_BYTES and 2 * spared < one.pages
 
 
 def others_share(rounds: Sequence[RoundRecord]) -> float | None:
-    """Of all that left through the NIC, what was nothing of these rounds; None where nobody can
-    tell.
+    """Return the fraction of the NIC's outgoing traffic that was not these rounds, or None if
+    unknown.
     """
     counted = [one for one in rounds if one.nic_bytes and _tells(one) and not one.resumed]
     if not counted:
@@ -88,7 +94,7 @@ def is_limited(record: Record, rounds: Sequence[RoundRecord]) -> bool:
 
 
 def is_busy(record: Record, rounds: Sequence[RoundRecord]) -> bool:
-    """The threads that sent had no time left."""
+    """Return whether the sender threads were CPU-bound."""
     streams: int = record["travel"]["streams"]
     seconds = sum(one.seconds for one in rounds) * streams
     return sum(one.cpu_s for one in rounds) > BUSY_CPU * seconds > 0

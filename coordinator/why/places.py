@@ -1,4 +1,4 @@
-"""Why a VM is on the node that it is on, and why it does not run there."""
+"""Explanations of why a VM is on its node and why it is not running."""
 
 from collections.abc import Sequence
 
@@ -15,42 +15,42 @@ from coordinator.why.lines import (
 )
 
 SEATED = (CREATED, STARTING, MIGRATED)
-"""Events of a group that name the node that has it from then on."""
+"""Group events that name the group's new owner."""
 
 BEHIND = (FAILED, FAILS_OVER, MOVING, WITHOUT_PLACE)
-"""Events that say why a VM starts on another node."""
+"""Events that explain a start on another node."""
 
 
 def place(vm: Record, attempts: Sequence[Record], log: Sequence[Record]) -> Answer:
-    """What brought it there. `log`: the lines of its group, oldest first."""
+    """Explain how the VM came to its node. `log` has its group's events, oldest first."""
     where, found = f"It is on {vm['node']}.", None
     for event in reversed(log):
         if event["id"] == MOVING and event["attempt"] is None and found is None:
-            words = "It was moved there while it did not run."
+            words = "It was moved there while it was not running."
             return Answer("place", where, (Cause("moved", words, evidence=(line(event),)),))
         if event["id"] in SEATED:
             if event["node"] != vm["node"]:
                 break
             found = event
     if found is None:
-        return Answer("place", where, (), unrecorded=("How it came there no event tells.",))
+        return Answer("place", where, (), unrecorded=("No event records how it got there.",))
     cause = _migrated(found, attempts) if found["id"] == MIGRATED else _started(found, log)
     return Answer("place", where, (cause,))
 
 
 def _migrated(event: Record, attempts: Sequence[Record]) -> Cause:
     record = next((one for one in attempts if one["attempt"] == event["attempt"]), None)
-    why = "an operator asked for it"
+    why = "an operator requested it"
     if record is not None and record["because"]:
         why = record["because"]
-    words = f"Live migration {event['attempt']} brought it there; {why}."
+    words = f"Live migration {event['attempt']} moved it there; {why}."
     return Cause("migrated", words, evidence=(line(event),))
 
 
 def _started(event: Record, log: Sequence[Record]) -> Cause:
-    """It was created there, or started there after it had been elsewhere."""
+    """Return the cause for a VM that was created on its node, or restarted there."""
     if event["id"] == CREATED:
-        return Cause("created", "It was created there, and stayed.", evidence=(line(event),))
+        return Cause("created", "It was created there and has not moved.", evidence=(line(event),))
     behind = list[Record]()
     for one in log:
         if one["index"] >= event["index"]:
@@ -59,14 +59,17 @@ def _started(event: Record, log: Sequence[Record]) -> Cause:
             behind.clear()
         elif one["id"] in BEHIND:
             behind.append(one)
-    code, words = "failover", "It failed elsewhere, and was started there."
+    code, words = "failover", "It failed on another node and was restarted there."
     if any(one["id"] == MOVING for one in behind):
-        code, words = "moved", "It was taken offline elsewhere, and online there."
+        code, words = "moved", "It was taken offline on another node and brought online there."
     return Cause(code, words, evidence=tuple(map(line, (*behind, event))))
 
 
 def state(vm: Record, node: Record | None, log: Sequence[Record]) -> Answer | None:
-    """Why it does not run on `node`, its owner; None if it does, as far as is known."""
+    """Explain why the VM is not running on `node`, its owner.
+
+    Return None if it appears to be running.
+    """
     is_heard = node is None or node["connected"]
     if vm["state"] == "Online" and is_heard and not vm["holds"]:
         return None
@@ -74,13 +77,16 @@ def state(vm: Record, node: Record | None, log: Sequence[Record]) -> Answer | No
     if vm["reason"]:
         cause = Cause("waits", sentence(vm["reason"]))
     elif vm["wish"] == "off":
-        cause = Cause("off", "It is meant to be off.", evidence=newest)
+        cause = Cause("off", "It is set to be off.", evidence=newest)
     elif not is_heard:
-        words = f"{vm['node']} is not heard. Nobody else may start what may still run there."
+        words = (
+            f"{vm['node']} is not responding. The VM may still be running there, so it cannot "
+            "start elsewhere yet."
+        )
         cause = Cause("silent", words)
     elif vm["holds"]:
         held = ", ".join(vm["holds"]).lower()
-        cause = Cause("held", f"Its guest stands still; held by: {held}.")
+        cause = Cause("held", f"Its guest is paused for: {held}.")
     else:
-        cause = Cause("under-way", "This happened last.", evidence=newest)
-    return Answer("state", f"It is {vm['state']}, and its guest does not run.", (cause,))
+        cause = Cause("under-way", "A state change is in progress.", evidence=newest)
+    return Answer("state", f"It is {vm['state']}, and its guest is not running.", (cause,))

@@ -1,4 +1,4 @@
-"""Why a VM is where it is, does not run, or did not run for a while."""
+"""Explanation of a VM: its state, placement and last outage."""
 
 from collections.abc import Sequence
 
@@ -10,10 +10,10 @@ from coordinator.why.places import place, state
 def why_vm(
     vm: Record, node: Record | None, attempts: Sequence[Record], log: Sequence[Record], now: float
 ) -> tuple[str, tuple[Answer, ...]]:
-    """How it is, and an answer to each question that this leaves open.
+    """Return a summary of the VM and the answers that apply to it.
 
-    `node` is its owner, None where nothing is heard of it; `attempts` are those of all VMs; `log`
-    has the lines of its group and of the membership, oldest first; `now` is by the wall clock.
+    `node` is its owner, or None if the owner's status is unknown. `attempts` are those of all VMs.
+    `log` has the group's events and the membership events, oldest first. `now` is wall-clock time.
     """
     own = [event for event in log if event["group"] == vm["name"]]
     answers = (state(vm, node, own), place(vm, attempts, own), downtime(vm["name"], log, now))

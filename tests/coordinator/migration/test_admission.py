@@ -39,8 +39,8 @@ def pending(stage: Stage) -> None:
 
 # What is wrong, the request's status and code, and what its sentence names.
 REFUSALS: list[tuple[Spoil, VmName, str | None, int, str, tuple[str, ...]]] = [
-    (lambda s: None, VmName("nope"), "b", 404, "unknown-vm", ("'nope'", "name one that exists")),
-    (lambda s: None, SQL, "x", 404, "unknown-node", ("'x'", "name one that the cluster has")),
+    (lambda s: None, VmName("nope"), "b", 404, "unknown-vm", ("'nope'", "specify an existing VM")),
+    (lambda s: None, SQL, "x", 404, "unknown-node", ("'x'", "specify a node of this cluster")),
     (lambda s: None, SQL, "a", 409, "same-node", ("sql01", "node a", "another node")),
     (lambda s: s.vm(on=False, live=False), SQL, "b", 409, "vm-off", ("sql01", "start it")),
     (lambda s: s.vm(on=False), SQL, "b", 409, "vm-off", ("sql01", "start it")),
@@ -52,7 +52,7 @@ REFUSALS: list[tuple[Spoil, VmName, str | None, int, str, tuple[str, ...]]] = [
     (paused, SQL, "b", 409, "node-paused", ("Node b is Paused", "resume it first")),
     (joining, SQL, "b", 409, "node-joining", ("Node b is Joining", "until it is Up")),
     (unreachable, SQL, "b", 409, "node-unreachable", ("Node b", "not connected")),
-    (small, SQL, "b", 409, "no-memory", (f"{63 * MIB} bytes", f"{64 * MIB} are needed", "b")),
+    (small, SQL, "b", 409, "no-memory", ("63MiB", "64MiB is needed", "b")),
     (lambda s: s.attempt(), SQL, "c", 409, "vm-busy", ("attempt 1", "cancel it")),
 ]
 
@@ -87,7 +87,7 @@ def test_a_busy_node_is_named_with_the_attempt_that_keeps_it_busy() -> None:
         assert refusal.code == "node-busy"
         assert f"Node {target}" in refusal.message
         assert "attempt 7 of VM sql01" in refusal.message
-        assert "wait for its end" in refusal.message
+        assert "wait for that migration to end" in refusal.message
     chosen = admission.migration_target(stage.state, WEB, None)
     assert chosen == (stage.row(WEB), "d"), "placement leaves busy nodes out"
 
@@ -111,7 +111,7 @@ def test_without_a_target_that_could_be_chosen_the_sentence_says_what_is_needed(
 
     refusal = admission.migration_target(stage.state, SQL, None)
     assert isinstance(refusal, Declined)
-    assert (refusal.code, str(64 * MIB) in refusal.message) == ("no-memory", True)
+    assert (refusal.code, "64MiB" in refusal.message) == ("no-memory", True)
 
 
 @given(st.lists(st.tuples(st.integers(0, 5), st.sampled_from("abcdef")), max_size=12))
@@ -143,7 +143,7 @@ def test_reservations_of_migrations_count_as_taken_memory() -> None:
 
     for node in (A, B):
         refusal = vm_checks.too_little(stage.state, node, 64 * MIB)
-        assert f"{36 * MIB} bytes" in refusal.message
+        assert "36MiB" in refusal.message
     assert admission.check_target(stage.state, stage.row(WEB), A) is not None
 
 

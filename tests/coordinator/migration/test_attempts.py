@@ -220,7 +220,7 @@ def test_what_is_decided_cannot_be_cancelled(
     refusal = stage.declined(Abort(FIRST, "", cancelled=True, request=ASKER))
 
     assert (refusal.status, refusal.code) == (409, "attempt-decided")
-    assert f"Attempt 1 is {word} already" in refusal.message
+    assert f"Attempt 1 was already {word}" in refusal.message
     assert Abort(FIRST, "it broke").prepare(stage.state) is None, "nobody asked, nobody is told"
     unknown = stage.declined(Abort(AttemptId(9), "", request=ASKER))
     assert (unknown.status, "attempt 9" in unknown.message) == (404, True)

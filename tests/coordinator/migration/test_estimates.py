@@ -85,7 +85,7 @@ def test_a_vm_that_is_off_writes_nothing() -> None:
     world.ask(StopVm(SQL))
     world.after(1.0)
 
-    assert declined(world).message.startswith("VM sql01 is Offline: nothing is written.")
+    assert declined(world).message.startswith("VM sql01 is Offline")
 
 
 def test_a_node_that_is_away_is_named() -> None:

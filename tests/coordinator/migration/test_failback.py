@@ -111,7 +111,7 @@ def test_what_runs_is_migrated_and_a_try_that_fails_is_not_repeated_at_once() ->
         failback.tick()
         return [plan for plan, _ in desk.writer.clear()]
 
-    because = "node a, an owner that it prefers, is back"
+    because = "its preferred owner a came back"
     back = Open(None, SQL, A, "2008r2", Verify.OFF, because=because)
     assert plans() == [back]
     assert plans() == []

@@ -29,7 +29,7 @@ def test_without_any_migration_the_bounds_are_wide_and_say_so() -> None:
     way = ahead(Stage())
 
     assert way.wire_bytes_per_s == UNKNOWN_WIRE
-    assert way.basis.startswith("no migration whose speed would tell")
+    assert way.basis.startswith("no comparable earlier migration")
     assert way.setup_s.likely > SETUP_S
 
 

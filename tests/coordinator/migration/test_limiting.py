@@ -18,11 +18,11 @@ def test_a_node_is_limited_and_freed_again() -> None:
 
     write_set = stage.write(SetLimit(ASKER, A, 118_000_000))
     assert stage.state.cache.nodes[A].migration_rate_bytes_per_s == 118_000_000
-    assert (ids_of(write_set), "at most 118MB/s" in write_set.log_entries[0].text) == ([9052], True)
+    assert (ids_of(write_set), "to 118MB/s" in write_set.log_entries[0].text) == ([9052], True)
 
     write_set = stage.write(SetLimit(ASKER, A, 0))
     assert stage.state.cache.nodes[A].migration_rate_bytes_per_s == 0
-    assert "no limit" in write_set.log_entries[0].text
+    assert "no rate limit" in write_set.log_entries[0].text
 
 
 @pytest.mark.parametrize(
@@ -40,7 +40,7 @@ def test_a_network_is_limited_without_its_role_and_metric_being_touched() -> Non
 
     row = stage.state.cache.networks[CSV]
     assert (row.role, row.metric, row.migration_rate_bytes_per_s) == (None, None, 10**7)
-    assert "at most 10MB/s" in write_set.log_entries[-1].text
+    assert "limited to 10MB/s" in write_set.log_entries[-1].text
     stage.write(ChangeNetwork(ASKER, SetNetwork(CSV, role=3)))
     assert stage.state.cache.networks[CSV].migration_rate_bytes_per_s == 10**7
     refused = stage.declined(ChangeNetwork(ASKER, SetNetwork(CSV, migration_rate_bytes_per_s=5)))

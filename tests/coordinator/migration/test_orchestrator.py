@@ -196,7 +196,7 @@ def test_an_end_that_gives_up_or_leaves_the_view_aborts_the_attempt() -> None:
     led.conductor.look_for_ends()
     (abort,) = led.plans()
     assert isinstance(abort, Abort)
-    assert abort.reason == "node b, the target, was removed from the cluster"
+    assert abort.reason == "target node b was removed from the cluster"
 
 
 def test_both_are_told_what_was_written_until_both_have_ended() -> None:

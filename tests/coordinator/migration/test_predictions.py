@@ -60,7 +60,7 @@ def test_what_came_as_foretold_needs_no_explanation() -> None:
 
     assert found is not None
     assert (found["within_bounds"], found["outside"]) == (True, [])
-    assert found["sentence"] == "As foretold."
+    assert found["sentence"] == "As predicted."
     assert found["errors"]["total_s"] == pytest.approx(-0.1 / 1.4)
 
 
@@ -77,8 +77,8 @@ def test_a_slower_wire_and_a_busier_guest_explain_a_longer_migration() -> None:
     assert found["outside"] == ["total_s"]
     assert (found["goodput_ratio"], found["dirtying_ratio"]) == (0.5, 3.0)
     assert found["sentence"] == (
-        "Total +40% against the forecast: the wire carried 0.50 times what was reckoned with, and"
-        " the guest wrote 3.00 times as much in the first round."
+        "Total time +40% against the prediction: throughput was 50% of the estimate, and"
+        " the guest dirtied 300% of the predicted memory in the first round."
     )
 
 
@@ -90,7 +90,7 @@ def test_pages_that_were_reckoned_to_be_there_and_were_not_are_named() -> None:
 
     assert found is not None
     assert found["travelled_ratio"] == pytest.approx(2.0, rel=0.02)
-    assert "2.01 times as much of its pages had to travel" in found["sentence"]
+    assert "sent 201% of the predicted bytes" in found["sentence"]
 
 
 def test_a_round_of_pages_that_the_target_had_says_nothing_of_the_wire() -> None:
@@ -106,7 +106,7 @@ def test_what_neither_wire_nor_guest_explain_lies_around_them() -> None:
     found = explained_data(row(ended_at=101.0))
 
     assert found is not None
-    assert found["sentence"].endswith("so it is what lies around them.")
+    assert found["sentence"].endswith("so the difference is in the overhead.")
 
 
 def test_waiting_and_verifying_are_not_held_against_the_forecast() -> None:

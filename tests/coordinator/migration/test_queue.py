@@ -51,7 +51,7 @@ def test_who_waits_for_one_node_keeps_both_from_those_behind_it() -> None:
     assert isinstance(first, Declined)
     assert "attempt 7" in first.message
     assert isinstance(second, Declined)
-    assert (second.code, "waits before this one" in second.message) == ("node-busy", True)
+    assert (second.code, "ahead in the queue" in second.message) == ("node-busy", True)
 
 
 def test_who_needs_neither_of_its_nodes_goes_past_one_that_waits() -> None:

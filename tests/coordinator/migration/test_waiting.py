@@ -214,7 +214,7 @@ def test_with_two_places_a_node_takes_part_in_two_and_refuses_a_third() -> None:
     assert asked[:2] == [Accepted({"attempt": 1}), Accepted({"attempt": 2})]
     third = asked[2]
     assert isinstance(third, Declined)
-    assert (third.code, "takes part in 2 at a time" in third.message) == ("node-busy", True)
+    assert (third.code, "limit is 2 at a time" in third.message) == ("node-busy", True)
     orders = [order for order in world["a"].heard if isinstance(order, Migrate)]
     assert [order.at_once for order in orders] == [2, 2]
     open_rows = [AttemptRow.read(row.value or {}) for row in world.store.range("attempt/")[:2]]

@@ -96,15 +96,15 @@ def queued() -> AskedLab:
 
 
 STORIES: list[tuple[Callable[[], AskedLab], int, str, str, str]] = [
-    (busy_guest, 1, "total", "writes", "From round 1 on the guest wrote 0.164 MB/s"),
-    (busy_guest, 1, "blackout", "last-pages", "It had written 0.25 MiB while round 9 travelled"),
+    (busy_guest, 1, "total", "writes", "From round 1 on, the guest dirtied 0.164 MB/s"),
+    (busy_guest, 1, "blackout", "last-pages", "dirtied 0.25 MiB during round 9"),
     (calm_guest, 1, "total", "memory", ""),
     (pages_after_the_switch, 1, "total", "pull", ""),
     (target_killed, 1, "outcome", "failed", "node2 was removed from the active membership"),
     (target_killed, 1, "total", "unfinished", ""),
     (connection_broken, 1, "total", "broken", ""),
-    (coordinator_killed, 1, "blackout", "commit", "leads under term 2. (9001)"),
-    (queued, 2, "total", "queue", "waits with high priority: Node node2 takes part"),
+    (coordinator_killed, 1, "blackout", "commit", "leader in term 2. (9001)"),
+    (queued, 2, "total", "queue", "queued with high priority: Node node2 is busy"),
 ]
 
 
@@ -134,7 +134,7 @@ def test_a_refusal_is_told_with_its_numbers_and_no_time() -> None:
     answers = lab.why(1)
 
     assert list(answers) == ["outcome"]
-    assert answers["outcome"].causes[0].sentence.startswith(f"VM {SQL} is on node node1 already")
+    assert answers["outcome"].causes[0].sentence.startswith(f"VM {SQL} is already on node node1")
 
 
 def told(rate_mb_per_s: float, basis: str) -> dict[str, Any]:
@@ -155,18 +155,24 @@ def test_a_wire_slower_than_it_was_before_is_a_cause_of_its_own() -> None:
     answers = lab.why(1, rounds=large(lab), predicted=before)
 
     causes = {cause.code: cause for cause in answers["total"].causes}
-    assert causes["wire"].sentence == "The wire carried 16.4 MB/s instead of 32.8 MB/s."
+    assert causes["wire"].sentence == "Network throughput was 16.4 MB/s instead of 32.8 MB/s."
     assert causes["wire"].seconds == pytest.approx(8.0)
     assert causes["writes"].seconds == pytest.approx(7.2)
-    assert "from the last 2 migrations between node1 and node2." in evidence(answers, "total")
-    assert "the processors of the two nodes, meanwhile nobody recorded" in str(
-        answers["total"].unrecorded
-    )
+    assert "based on the last 2 migrations between node1 and node2." in evidence(answers, "total")
+    assert "the two nodes' processors was not recorded" in str(answers["total"].unrecorded)
 
 
-def test_a_speed_that_was_only_assumed_explains_nothing() -> None:
+@pytest.mark.parametrize(
+    "basis",
+    [
+        "no comparable earlier migration: assuming 100 MB/s to 8 GB/s",
+        # As earlier versions stored it.
+        "no migration whose speed would tell: 100 MB/s to 8 GB/s are assumed",
+    ],
+)
+def test_a_speed_that_was_only_assumed_explains_nothing(basis: str) -> None:
     lab = busy_guest()
-    guessed = told(1000, "no migration whose speed would tell: 100 MB/s to 8 GB/s are assumed")
+    guessed = told(1000, basis)
 
     assert first(lab.why(1, rounds=large(lab), predicted=guessed), "total") == "writes"
 
@@ -196,8 +202,8 @@ def test_another_migration_over_the_same_wire_is_evidence() -> None:
     _, answers = why_attempt(slow, [record, other, elsewhere, later], lab.log)
 
     said = evidence(by_question(answers), "total")
-    assert re.findall(r"Attempt \d, of \w+, .*?\.", said) == [
-        "Attempt 2, of web01, was under way meanwhile for 17."
+    assert re.findall(r"Attempt \d of \w+ .*?\.", said) == [
+        "Attempt 2 of web01 ran concurrently for 17."
     ]
 
 
@@ -208,7 +214,7 @@ def test_other_traffic_on_the_wire_is_evidence_where_the_kernel_counted_it() -> 
     slow = lab.why(1, rounds=rounds, predicted=told(100, "the last migration"))
     unknown = lab.why(1, rounds=rounds)
 
-    said = "Other traffic was 31% of what left node1 over network lan meanwhile."
+    said = "Other traffic made up 31% of what node1 sent over network lan"
     assert said in evidence(slow, "total")
     assert said in str(unknown["total"].causes)
     assert "network lan" not in str(slow["total"].unrecorded)
@@ -220,7 +226,7 @@ def test_a_limit_that_held_it_down_is_named_beside_the_memory_that_had_to_travel
 
     answers = lab.why(1, travel=travel)
 
-    assert "the limit of 0.17 MB/s held it down" in answers["total"].causes[0].sentence
+    assert "capped by the limit of 0.17 MB/s" in answers["total"].causes[0].sentence
     assert answers["total"].unrecorded == ()
 
 

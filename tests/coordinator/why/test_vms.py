@@ -114,8 +114,8 @@ def test_a_downtime_begins_when_the_node_was_last_heard() -> None:
 def test_when_nobody_saw_the_node_go_that_is_said() -> None:
     seen, unseen = lost_with_its_node().why_vm(), lost_with_node_and_coordinator().why_vm()
 
-    assert "When its node was last heard nobody recorded" in str(unseen["downtime"].unrecorded)
-    assert "last heard nobody recorded," not in str(seen["downtime"].unrecorded)
+    assert "the outage may have been longer" in str(unseen["downtime"].unrecorded)
+    assert "the outage may have been longer" not in str(seen["downtime"].unrecorded)
 
 
 def test_a_vm_whose_node_is_silent_waits_for_the_end_of_its_lease() -> None:
@@ -137,7 +137,7 @@ def test_one_that_has_no_place_says_what_it_waits_for_and_since_when() -> None:
     answers = lab.why_vm()
 
     assert "No node that is Up has" in answers["state"].causes[0].sentence
-    assert answers["downtime"].sentence.startswith("It has not run for 3")
+    assert answers["downtime"].sentence.startswith("It has been down for 3")
     assert answers["downtime"].causes[0].code == "no-place"
 
 
