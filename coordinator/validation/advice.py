@@ -1,4 +1,6 @@
-"""What works, and is still not what is advised where VMs migrate: shared networks, encryption."""
+"""Warnings about migration setups that work but are not recommended: shared networks and
+encryption.
+"""
 
 from collections.abc import Iterator
 
@@ -9,23 +11,25 @@ from coordinator.txn.state import CoreState
 
 
 def advised_against(state: CoreState) -> tuple[str, ...]:
-    """A sentence for each, with the way out of it."""
+    """Return one sentence per warning, with its remedy."""
     return (*migration_networks_data(state)["warnings"], *_of_clients(state), *_of_pages(state))
 
 
 def _of_clients(state: CoreState) -> Iterator[str]:
-    """Who has a default gateway serves management, as for the order of live migration."""
+    """A network with a default gateway counts as the management network, as in the migration
+    order.
+    """
     network = network_of_clients(state)
     if network is not None and network.gateway and any(a.hello.switches for a in state.agents):
         yield (
-            f"Clients reach VMs over network {network.name}, which has a default gateway and serves"
-            " management: put a network of their own before it (ClusterAndClient, no gateway)."
+            f"Clients reach VMs over network {network.name}, which has a default gateway and "
+            "serves management: give them a dedicated network (ClusterAndClient, no gateway)."
         )
 
 
 def _of_pages(state: CoreState) -> Iterator[str]:
     if properties.number(state.cache, "MigrationEncryption"):
         yield (
-            "Live migrations are encrypted, which takes up to three times as long: on a private"
-            " network set MigrationEncryption to 0."
+            "Live migrations are encrypted, which makes them take up to three times as long: on "
+            "a private network, set MigrationEncryption to 0."
         )

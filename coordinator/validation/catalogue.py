@@ -1,4 +1,4 @@
-"""All tests, by category and by their names in the field."""
+"""All validation tests, by category, under their Windows names."""
 
 import enum
 from collections.abc import Callable, Collection, Iterable
@@ -13,7 +13,10 @@ from protocol.suggestions import unknown
 
 
 class Stage(enum.IntEnum):
-    """What must have been measured before a test can be judged; each stage has the ones before."""
+    """The measurements that a test needs: inventory, connectivity or disk tests.
+
+    Each includes the earlier ones.
+    """
 
     LOOK = 1
     REACH = 2
@@ -22,7 +25,7 @@ class Stage(enum.IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class ValidationTest:
-    """`name` is that of the field; what it looks at may be the nearest thing that there is here."""
+    """One test. `name` is the Windows name; the test checks the closest equivalent in hvlab."""
 
     category: Category
     name: str
@@ -40,160 +43,252 @@ def _tests(category: Category, stage: Stage, *rows: Row) -> tuple[ValidationTest
 
 ITEMS = ("Item", "Value")
 INVENTORY: tuple[Row, ...] = (
-    ("List BIOS Information", "Maker, version and date.", listed(Topic.BIOS, *ITEMS)),
     (
-        *("List Environment Variables", "By name: their values may be secrets."),
+        "List BIOS Information",
+        "Lists the BIOS vendor, version and date.",
+        listed(Topic.BIOS, *ITEMS),
+    ),
+    (
+        *(
+            "List Environment Variables",
+            "Lists variable names only, since the values may be secrets.",
+        ),
         listed(Topic.ENVIRONMENT, "Name"),
     ),
     (
-        *("List Fibre Channel Host Bus Adapters", "Adapters and their names."),
+        *(
+            "List Fibre Channel Host Bus Adapters",
+            "Lists Fibre Channel adapters and their port names.",
+        ),
         listed(Topic.FIBRE_CHANNEL, "Adapter", "Port name"),
     ),
     (
-        *("List iSCSI Host Bus Adapters", "The initiator and the portals that it knows."),
+        *("List iSCSI Host Bus Adapters", "Lists the iSCSI initiator and its portals."),
         listed(Topic.ISCSI, "Name", "Use"),
     ),
-    ("List Memory Information", "Memory and swap.", listed(Topic.MEMORY, *ITEMS)),
+    ("List Memory Information", "Lists memory and swap.", listed(Topic.MEMORY, *ITEMS)),
     (
-        *("List Operating System Information", "Name, release and kernel."),
+        *("List Operating System Information", "Lists the system name, release and kernel."),
         listed(Topic.SYSTEM, *ITEMS),
     ),
     (
-        *("List Plug and Play Devices", "Devices and their drivers."),
+        *("List Plug and Play Devices", "Lists devices and their drivers."),
         listed(Topic.DEVICES, "Device", "Vendor", "Kind", "Class", "Driver"),
     ),
     (
-        *("List Running Processes", "Programs by name, and how often each runs."),
+        *("List Running Processes", "Lists process names and counts."),
         listed(Topic.PROCESSES, "Process", "Number"),
     ),
     (
-        *("List SAS Host Bus Adapters", "Adapters and their devices."),
+        *("List SAS Host Bus Adapters", "Lists SAS adapters and their devices."),
         listed(Topic.SAS, "Adapter", "Device"),
     ),
     (
-        *("List Services Information", "What other nodes find on this one."),
+        *("List Services Information", "Lists the services that each node offers to the others."),
         listed(Topic.SERVICES, "Service", "Setting"),
     ),
     (
-        *("List Software Updates", "Software and its versions."),
+        *("List Software Updates", "Lists software versions."),
         listed(Topic.SOFTWARE, "Software", "Version"),
     ),
     (
-        *("List System Drivers", "Modules of the kernel."),
+        *("List System Drivers", "Lists kernel modules."),
         listed(Topic.DRIVERS, "Driver", "State", "Marks"),
     ),
-    ("List System Information", "The machine.", listed(Topic.MACHINE, *ITEMS)),
-    ("List Unsigned Drivers", "Modules that nobody signed.", system.list_unsigned),
+    (
+        "List System Information",
+        "Lists the properties of each machine.",
+        listed(Topic.MACHINE, *ITEMS),
+    ),
+    ("List Unsigned Drivers", "Lists unsigned kernel modules.", system.list_unsigned),
 )
 NETWORK: tuple[Row, ...] = (
     (
-        *("List Network Binding Order", "Adapters in the order of each node."),
+        *("List Network Binding Order", "Lists each node's adapters in order."),
         networks.binding_order,
     ),
     (
-        *("Validate Cluster Network Configuration", "Networks as the cluster will see them."),
+        *(
+            "Validate Cluster Network Configuration",
+            "Checks the networks that the cluster will use.",
+        ),
         networks.network_configuration,
     ),
     (
-        *("Validate IP Configuration", "Each adapter has an address and a subnet of its own."),
+        *(
+            "Validate IP Configuration",
+            "Checks that each adapter has a unique address and a separate subnet.",
+        ),
         networks.ip_configuration,
     ),
     (
-        *("Validate Multiple Subnet Properties", "Names whose address changes in a failover."),
+        *(
+            "Validate Multiple Subnet Properties",
+            "Checks network names whose address changes on failover.",
+        ),
         networks.subnets,
     ),
 )
 WAYS: tuple[Row, ...] = (
     (
-        *("Validate Network Communication", "Every pair of interfaces, in both directions."),
+        *("Validate Network Communication", "Checks every pair of interfaces in both directions."),
         networks.communication,
     ),
     (
-        *("Validate Windows Firewall Configuration", "What the cluster needs is let through."),
+        *("Validate Windows Firewall Configuration", "Checks that cluster traffic is not blocked."),
         networks.firewall,
     ),
 )
 DISKS: tuple[Row, ...] = (
-    ("List All Disks", "Disks that one or more nodes see.", storage.list_all),
+    ("List All Disks", "Lists the disks that at least one node sees.", storage.list_all),
     (
-        *("List Potential Cluster Disks", "Disks that are tested, and why others are not."),
+        *(
+            "List Potential Cluster Disks",
+            "Lists the disks to be tested, and why others are skipped.",
+        ),
         storage.list_potential,
     ),
-    ("Validate File System", "What is on the disks.", storage.file_system),
+    ("Validate File System", "Checks the content of the disks.", storage.file_system),
     (
-        *("Validate Microsoft MPIO-based disks", "Paths to the disks, the same for all nodes."),
+        *(
+            "Validate Microsoft MPIO-based disks",
+            "Checks that all nodes have the same number of working paths to each disk.",
+        ),
         storage.multipath,
     ),
     (
-        *("Validate SCSI device Vital Product Data (VPD)", "Each disk has an id of its own."),
+        *(
+            "Validate SCSI device Vital Product Data (VPD)",
+            "Checks that each disk has a unique id.",
+        ),
         storage.vital_data,
     ),
 )
 TRIED: tuple[Row, ...] = (
-    ("Validate Disk Access Latency", "How long reads and writes take.", storage.latency),
+    ("Validate Disk Access Latency", "Measures read and write latency.", storage.latency),
     (
-        *("Validate Disk Arbitration", "An owner keeps its disk against a challenger."),
+        *("Validate Disk Arbitration", "Checks that an owner keeps its disk against a challenger."),
         storage.arbitration,
     ),
     (
-        *("Validate Disk Failover", "Each disk moves to every node, with its data."),
+        *(
+            "Validate Disk Failover",
+            "Checks that each disk fails over to every node with its data.",
+        ),
         storage.failover,
     ),
     (
-        *("Validate Multiple Arbitration", "Of all who reach for a disk at once one gets it."),
+        *(
+            "Validate Multiple Arbitration",
+            "Checks that exactly one of several competing nodes acquires a disk.",
+        ),
         storage.contest,
     ),
     (
-        *("Validate SCSI-3 Persistent Reservation", "Disks take reservations, and obey them."),
+        *(
+            "Validate SCSI-3 Persistent Reservation",
+            "Checks that disks accept and enforce reservations.",
+        ),
         storage.reservation,
     ),
     (
-        *("Validate Simultaneous Failover", "All disks move at the same time."),
+        *(
+            "Validate Simultaneous Failover",
+            "Checks that all disks can fail over at the same time.",
+        ),
         storage.simultaneous,
     ),
 )
 SYSTEM: tuple[Row, ...] = (
     (
-        *("Validate Active Directory Configuration", "All nodes belong to one domain."),
+        *("Validate Active Directory Configuration", "Checks that all nodes belong to one domain."),
         system.directory,
     ),
-    ("Validate All Drivers Signed", "Modules of the kernel.", system.signed_drivers),
     (
-        *("Validate Cluster Service and Driver Settings", "The same on all nodes."),
+        "Validate All Drivers Signed",
+        "Checks that all kernel modules are signed.",
+        system.signed_drivers,
+    ),
+    (
+        *(
+            "Validate Cluster Service and Driver Settings",
+            "Checks that all nodes have the same service settings.",
+        ),
         system.service_settings,
     ),
     (
-        *("Validate Memory Dump Settings", "The same on all nodes, and no restart pending."),
+        *(
+            "Validate Memory Dump Settings",
+            "Checks that dump settings match and no restart is pending.",
+        ),
         system.dumps,
     ),
     (
-        *("Validate Operating System Installation Option", "The same on all nodes."),
+        *(
+            "Validate Operating System Installation Option",
+            "Checks that all nodes have the same installation option.",
+        ),
         system.installation,
     ),
     (
-        *("Validate Same Processor Architecture", "And whether running VMs can move."),
+        *(
+            "Validate Same Processor Architecture",
+            "Checks that architectures match and running VMs can migrate.",
+        ),
         system.processors,
     ),
-    ("Validate Service Pack Levels", "The same release on all nodes.", system.service_packs),
-    ("Validate Software Update Levels", "The same versions on all nodes.", system.updates),
-    ("Validate System Drive Variable", "The same drive on all nodes.", system.system_drive),
+    (
+        "Validate Service Pack Levels",
+        "Checks that all nodes run the same release.",
+        system.service_packs,
+    ),
+    (
+        "Validate Software Update Levels",
+        "Checks that all nodes have the same software versions.",
+        system.updates,
+    ),
+    (
+        "Validate System Drive Variable",
+        "Checks that all nodes use the same system drive.",
+        system.system_drive,
+    ),
 )
 SERVICES: tuple[Row, ...] = (
-    ("Validate Required Services", "Each node answers itself.", system.services),
+    (
+        "Validate Required Services",
+        "Checks that each node's services respond locally.",
+        system.services,
+    ),
 )
 CLUSTER: tuple[Row, ...] = (
-    ("List Cluster Core Groups", "Disks, and what each is for.", cluster.core_groups),
+    ("List Cluster Core Groups", "Lists the cluster's disks and their roles.", cluster.core_groups),
     (
-        *("List Cluster Network Information", "Networks, as they are set."),
+        *("List Cluster Network Information", "Lists the networks and their settings."),
         cluster.network_information,
     ),
-    ("List Cluster Resources", "Resources and their states.", cluster.resources),
-    ("List Cluster Volumes", "Shared volumes.", cluster.volumes),
-    ("List Clustered Services and Applications", "Groups and their owners.", cluster.services),
-    ("Validate Quorum Configuration", "The votes fit the nodes.", cluster.quorum),
-    ("Validate Resource Status", "No resource has failed.", cluster.resource_status),
-    ("Validate Service Principal Name", "The name in the domain.", cluster.principal_name),
-    ("Validate Volume Consistency", "What owners say of volumes.", cluster.consistency),
+    ("List Cluster Resources", "Lists resources and their states.", cluster.resources),
+    ("List Cluster Volumes", "Lists shared volumes.", cluster.volumes),
+    (
+        "List Clustered Services and Applications",
+        "Lists groups and their owners.",
+        cluster.services,
+    ),
+    (
+        "Validate Quorum Configuration",
+        "Checks that the quorum mode suits the nodes.",
+        cluster.quorum,
+    ),
+    ("Validate Resource Status", "Checks that no resource has failed.", cluster.resource_status),
+    (
+        "Validate Service Principal Name",
+        "Checks the cluster's name in the domain.",
+        cluster.principal_name,
+    ),
+    (
+        "Validate Volume Consistency",
+        "Checks the volume states that the owners report.",
+        cluster.consistency,
+    ),
 )
 
 _ALL = (
@@ -208,27 +303,29 @@ _ALL = (
 )
 _PLACES = {category: place for place, category in enumerate(Category)}
 TESTS = tuple(sorted(_ALL, key=lambda test: (_PLACES[test.category], test.name.casefold())))
-"""By category, and by name within each."""
+"""Sorted by category, then by name."""
 
 
 class UnknownTest(ValueError):
-    """No test and no category is called so; the text says what comes near."""
+    """No test or category has this name. The message suggests a similar one."""
 
 
 def named(words: Iterable[str]) -> frozenset[str]:
-    """The tests that these names of tests and categories mean, in any case of letters."""
+    """Expand test and category names, ignoring case, into test names. Raises `UnknownTest`."""
     found: set[str] = set()
     known = {category.value for category in Category} | {test.name for test in TESTS}
     spelled = {name.casefold(): name for name in sorted(known)}
     for word in words:
         name = spelled.get(word.strip().casefold())
         if name is None:
-            raise UnknownTest(unknown("test or category", word, known, "List shows all"))
+            raise UnknownTest(
+                unknown("test or category", word, known, "list the tests to see their names")
+            )
         found |= {test.name for test in TESTS if name in (test.name, test.category.value)}
     return frozenset(found)
 
 
 def chosen(include: Collection[str], ignore: Collection[str]) -> frozenset[str]:
-    """What is run: all that is included, or everything, but for what is ignored."""
+    """Return the tests to run: those included (default: all) minus those ignored."""
     wanted = named(include) if include else frozenset(test.name for test in TESTS)
     return wanted - named(ignore)

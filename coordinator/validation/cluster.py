@@ -1,6 +1,6 @@
-"""The tests of the category Cluster Configuration, for nodes that are one already.
+"""The Cluster Configuration tests, for nodes that already form a cluster.
 
-They judge what people see of the cluster: `facts.cluster` has what the API shows of it.
+They evaluate `facts.cluster`, which holds the same data as the API.
 """
 
 from typing import Any
@@ -8,9 +8,10 @@ from typing import Any
 from coordinator.validation.facts import Facts
 from coordinator.validation.words import Finding, Table, inapplicable
 from protocol.names import QuorumMode, ResourceState
+from protocol.units import plural
 
 Data = dict[str, Any]
-NO_CLUSTER = "These nodes are no cluster yet."
+NO_CLUSTER = "These nodes do not form a cluster yet."
 
 
 def _table(title: str, columns: tuple[str, ...], rows: list[Data], *fields: str) -> Finding:
@@ -23,12 +24,14 @@ def _word(value: Any) -> str:
 
 
 def core_groups(facts: Facts) -> Finding:
-    """The cluster's own name has no group here; its disks and its witness have."""
+    """List the cluster's disks, including a disk witness. hvlab has no group for the cluster
+    name.
+    """
     if facts.cluster is None:
         return inapplicable(NO_CLUSTER)
     disks = [disk for disk in facts.cluster["disks"] if disk["clustered"]]
     columns = ("Disk", "Group", "State", "Owner")
-    found = _table("Disks of the cluster", columns, disks, "name", "role", "state", "owner")
+    found = _table("Cluster disks", columns, disks, "name", "role", "state", "owner")
     if not disks:
         found.ok("The cluster has no disks.")
     return found
@@ -71,22 +74,28 @@ def services(facts: Facts) -> Finding:
 
 
 def quorum(facts: Facts) -> Finding:
-    """An odd number of votes, and no single one on which all depends."""
+    """Check for an odd number of votes and no single point of failure."""
     if facts.cluster is None:
         return inapplicable(NO_CLUSTER)
     now, found = facts.cluster["quorum"], Finding()
     witness = now["witness"]
     if now["forced"]:
-        found.fail("The cluster runs without a quorum, on an operator's oath.")
+        found.fail("The cluster is running without quorum because an operator forced it.")
     if now["mode"] == QuorumMode.DISK_ONLY.value:
-        found.warn("Only the disk witness has a vote: with it the whole cluster is lost.")
+        found.warn("Only the disk witness has a vote, so it is a single point of failure.")
     elif now["votes"] % 2 == 0:
-        advice = "give the cluster a witness" if witness is None else "choose a node majority"
-        found.warn(f"{now['votes']} votes are an even number, which can be halved: {advice}.")
+        advice = "add a witness" if witness is None else "use node majority"
+        found.warn(
+            f"The cluster has an even number of votes ({now['votes']}), so a split can end in a "
+            f"tie: {advice}."
+        )
     if witness is not None and not witness["counted"]:
         found.warn(f"The witness {witness['name']} does not count: no node holds it.")
     if not found.lines:
-        found.ok(f"{now['mode']} with {now['votes']} votes fits this cluster. {now['outlook']}")
+        found.ok(
+            f"{now['mode']} with {plural(now['votes'], 'vote')} suits this cluster. "
+            f"{now['outlook']}"
+        )
     return found
 
 
@@ -104,11 +113,11 @@ def resource_status(facts: Facts) -> Finding:
 
 
 def principal_name(facts: Facts) -> Finding:
-    return inapplicable("Nodes here belong to no domain, so the cluster has no account in one.")
+    return inapplicable("hvlab nodes are not in a domain, so the cluster has no domain account.")
 
 
 def consistency(facts: Facts) -> Finding:
-    """What owners say of the volumes that they have mounted."""
+    """Check the states that owners report for their mounted volumes."""
     if facts.cluster is None:
         return inapplicable(NO_CLUSTER)
     rows, found = facts.cluster["volumes"], Finding()

@@ -1,7 +1,7 @@
-"""The course of a validation: what nodes are asked, one step after the other.
+"""The sequence of measurement steps in a validation.
 
-It is a generator that knows no clock: it yields what is to be asked and is sent what was answered,
-however long that took and whoever was silent. Facts are filled in on the way.
+It is a generator without a clock: it yields each step's tasks, is sent the answers that arrived,
+and fills in the facts as it goes. The caller handles timeouts.
 """
 
 from collections.abc import Generator, Mapping
@@ -24,12 +24,12 @@ from protocol.messages.validations import (
 from protocol.names import NodeName
 
 Answers = Mapping[NodeName, Found]
-SILENT = "it did not answer in time."
+SILENT = "it did not respond in time."
 
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """`tasks` are carried out by all at once, each within `patience_s`."""
+    """One task per node. All run concurrently and must finish within `timeout_s`."""
 
     doing: str
     stage: Stage
@@ -41,10 +41,13 @@ Course = Generator[Step, Answers, None]
 
 
 def course(facts: Facts, last: Stage) -> Course:
-    """As far as `last`. Tests of a stage can be judged once a step of a later one is yielded."""
+    """Yield the steps up to stage `last`.
+
+    A stage's tests can be evaluated as soon as a step of a later stage is yielded.
+    """
     names = [node.name for node in facts.measured]
     looks: dict[NodeName, Task] = {name: LookAround() for name in names}
-    answers = yield Step("Each node tells of itself and its disks.", Stage.LOOK, looks, 20.0)
+    answers = yield Step("Collecting the inventory of nodes and disks.", Stage.LOOK, looks, 20.0)
     for node in facts.measured:
         seen = answers.get(node.name)
         if isinstance(seen, Surroundings):
@@ -58,10 +61,10 @@ def course(facts: Facts, last: Stage) -> Course:
 
 
 def _reach(facts: Facts) -> Course:
-    """Every node tries the ways to all, itself among them."""
+    """Have every node test its paths to all nodes, including itself."""
     peers = tuple(Peer(node.name, node.endpoint) for node in facts.measured)
     tasks: dict[NodeName, Task] = {node.name: ReachPeers(peers) for node in facts.measured}
-    answers = yield Step("Nodes try every way to one another.", Stage.REACH, tasks, 10.0)
+    answers = yield Step("Testing connectivity between nodes.", Stage.REACH, tasks, 10.0)
     for node in facts.measured:
         reached = answers.get(node.name)
         if isinstance(reached, PeersReached):
@@ -71,8 +74,9 @@ def _reach(facts: Facts) -> Course:
 
 
 def _try(facts: Facts) -> Course:
-    """All rounds with the disks that are free. One that has failed, or that the cluster takes into
-    use meanwhile, is left alone.
+    """Run all test rounds on the unused disks.
+
+    A disk that fails a round, or that the cluster starts to use, is dropped from later rounds.
     """
     nodes, disks = [node.name for node in facts.measured], storage.potential(facts)
     if not nodes or not disks:
@@ -84,7 +88,7 @@ def _try(facts: Facts) -> Course:
         if not tried:
             continue
         tasks: dict[NodeName, Task] = {n: TryDisks(t) for n, t in now.trials(tried).items()}
-        doing = f"Free disks: {now.part.value}."
+        doing = f"{now.part.value}."
         answers = yield Step(doing, Stage.TRY, tasks, 15.0)
         told = {n: one.tried for n, one in answers.items() if isinstance(one, DisksTried)}
         done = list(trials.outcome(now, tried, told))
@@ -94,8 +98,10 @@ def _try(facts: Facts) -> Course:
 
 
 def leaving(facts: Facts) -> Step:
-    """Where a course ends early: no key is left on any disk."""
+    """Return the step that removes all test keys from the disks, for a validation that ends
+    early.
+    """
     disks = storage.potential(facts)
     trials_of = trials.leaving([node.name for node in facts.measured]).trials(disks)
     tasks: dict[NodeName, Task] = {node: TryDisks(tried) for node, tried in trials_of.items()}
-    return Step("Disks are left as they were.", Stage.TRY, tasks, 0.0)
+    return Step("Removing test keys from the disks.", Stage.TRY, tasks, 0.0)

@@ -1,4 +1,4 @@
-"""All that a validation knows, measured or not: what the tests are judged by."""
+"""The input of the validation tests: what the coordinator knows and what the nodes measured."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -19,7 +19,10 @@ NOTHING = Surroundings(())
 
 @dataclass(slots=True)
 class NodeFacts:
-    """One node. `trouble`: why it could not be measured, as a sentence; the rest is empty then."""
+    """The facts of one node.
+
+    If it could not be measured, `error` says why and the measurements are empty.
+    """
 
     name: NodeName
     endpoint: Endpoint = NOWHERE
@@ -30,7 +33,7 @@ class NodeFacts:
     trouble: str = ""
 
     def rows(self, topic: Topic) -> Rows:
-        """What it lists; a row that says nothing is none."""
+        """Return the node's non-empty inventory rows on a topic."""
         found = next((one.rows for one in self.seen.listings if one.topic is topic), ())
         return tuple(row for row in found if row)
 
@@ -40,9 +43,10 @@ class NodeFacts:
 
 @dataclass(slots=True)
 class Facts:
-    """`in_use`: disks of the cluster, each with what it is there. `cluster` is what people see of
-    one that is formed, by the names of the API. `advice`: sentences about what works and is still
-    advised against.
+    """The facts of all validated nodes.
+
+    `in_use` maps each clustered disk to a description of its use. `cluster` is the API data of the
+    cluster, if one is formed. `advice` has warnings about setups that work but are not recommended.
     """
 
     nodes: tuple[NodeFacts, ...]
@@ -58,11 +62,11 @@ class Facts:
 
     @property
     def measured(self) -> tuple[NodeFacts, ...]:
-        """Those that have answered."""
+        """The nodes that responded."""
         return tuple(node for node in self.nodes if not node.trouble)
 
     def disks(self) -> Iterator[tuple[DiskId, list[tuple[NodeFacts, DiskLook]]]]:
-        """Every disk that some node sees, with who sees it how."""
+        """Yield every disk that a node sees, with each such node and its view of the disk."""
         names = sorted({disk.disk for node in self.measured for disk in node.seen.disks})
         for name in names:
             looks = [(node, node.disk(name)) for node in self.measured]

@@ -1,4 +1,4 @@
-"""Which nodes are validated, and what the coordinator itself knows of them."""
+"""Selection of the nodes to validate, and the facts that the coordinator already has."""
 
 from typing import Any
 
@@ -19,7 +19,7 @@ AWAY = "it is not connected to the coordinator."
 
 
 def nodes_of(state: CoreState, named: tuple[NodeName, ...]) -> tuple[NodeName, ...] | Declined:
-    """All that are tested together; a member of the cluster brings the others along."""
+    """Return the nodes to validate together. Naming one cluster member includes all members."""
     members = state.cache.nodes.keys()
     waiting = {agent.node for agent in state.agents} - members
     if not named:
@@ -27,17 +27,17 @@ def nodes_of(state: CoreState, named: tuple[NodeName, ...]) -> tuple[NodeName, .
     for node in named:
         if node not in members | waiting:
             known = sorted(members | waiting)
-            there = f"there is {', '.join(known)}" if known else "none is connected"
+            there = f"the known nodes are {', '.join(known)}" if known else "no node is connected"
             message = unknown("node", node, known, there)
             return Declined(404, "unknown-node", message)
     if not named:
-        return Declined(409, "no-nodes", "There is no node to be validated: start some first.")
+        return Declined(409, "no-nodes", "There are no nodes to validate: start some first.")
     chosen = set(named) | (members if members & set(named) else set())
     return tuple(sorted(chosen))
 
 
 def gather(state: CoreState, nodes: tuple[NodeName, ...]) -> Facts:
-    """What is known before anything is measured."""
+    """Return the facts that need no measurement."""
     has_cluster = state.cache.cluster is not None and bool(state.cache.nodes.keys() & set(nodes))
     return Facts(
         tuple(_node(state, node) for node in nodes),
@@ -50,10 +50,10 @@ def gather(state: CoreState, nodes: tuple[NodeName, ...]) -> Facts:
 
 
 def in_use(state: CoreState) -> dict[DiskId, str]:
-    """The disks of the cluster, and what each is there; those of others with whose they are."""
+    """Describe the use of each disk that belongs to this cluster or another one."""
     others = state.neighbours.disks.items()
     return {
-        **{disk: f"a disk of the cluster {cluster}" for disk, cluster in others},
+        **{disk: f"a disk of cluster {cluster}" for disk, cluster in others},
         **{row.id: f"{row.name} ({row.role.value})" for row in queries.ordered(state)},
     }
 

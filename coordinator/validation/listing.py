@@ -1,10 +1,11 @@
-"""Tables of what nodes list of themselves, and what several tests say of nodes alike."""
+"""Helpers for validation tests: inventory tables, preconditions and comparisons between nodes."""
 
 from collections.abc import Callable, Iterable
 
 from coordinator.validation.facts import Facts, NodeFacts, Rows
 from coordinator.validation.words import Finding, Table, canceled, inapplicable
 from protocol.messages.validations import Topic
+from protocol.units import plural
 
 ROWS_NAMED = 5
 
@@ -12,7 +13,7 @@ ROWS_NAMED = 5
 def by_node(
     facts: Facts, columns: tuple[str, ...], rows: Callable[[NodeFacts], Rows]
 ) -> list[Table]:
-    """A table for each node; nodes with the same rows share one."""
+    """Return one table per node. Nodes with identical rows share a table."""
     alike: dict[Rows, list[str]] = {}
     for node in facts.measured:
         alike.setdefault(rows(node), []).append(node.name)
@@ -28,7 +29,7 @@ def _fitted(row: tuple[str, ...], length: int) -> tuple[str, ...]:
 
 
 def finding(facts: Facts) -> Finding:
-    """To begin with: a node that could not be measured fails every test that is about nodes."""
+    """Start a finding, with a failure for each node that could not be measured."""
     found = Finding()
     for node in facts.nodes:
         if node.trouble:
@@ -37,16 +38,16 @@ def finding(facts: Facts) -> Finding:
 
 
 def lonely(facts: Facts) -> Finding | None:
-    """The finding of a test that takes two nodes, where there are fewer."""
+    """Return the finding for a test that needs two nodes and has fewer, or None if it can run."""
     if len(facts.nodes) < 2:
-        return inapplicable("One node alone has nobody to be tested with: name at least two.")
+        return inapplicable("This test needs at least two nodes.")
     if len(facts.measured) < 2:
-        return canceled("Fewer than two nodes have answered.")
+        return canceled("Fewer than two nodes responded.")
     return None
 
 
 def listed(topic: Topic, *columns: str) -> Callable[[Facts], Finding]:
-    """A test that only shows what there is."""
+    """Return a test that only lists the inventory on a topic."""
 
     def judge(facts: Facts) -> Finding:
         found = finding(facts)
@@ -60,7 +61,7 @@ def listed(topic: Topic, *columns: str) -> Callable[[Facts], Finding]:
 
 
 def differing(facts: Facts, rows: Callable[[NodeFacts], Rows]) -> list[str]:
-    """A sentence for each word that nodes list otherwise than the first of them."""
+    """Return one sentence for each item in which a node differs from the first node."""
     if not facts.measured:
         return []
     first, *others = facts.measured
@@ -74,7 +75,9 @@ def differing(facts: Facts, rows: Callable[[NodeFacts], Rows]) -> list[str]:
             for name in names[:ROWS_NAMED]
         ]
         if len(names) > ROWS_NAMED:
-            said.append(f"{len(names) - ROWS_NAMED} more differ on node {node.name}.")
+            said.append(
+                f"Node {node.name} has {plural(len(names) - ROWS_NAMED, 'more difference')}."
+            )
     return said
 
 
@@ -83,7 +86,7 @@ def _by_name(rows: Rows) -> dict[str, tuple[str, ...]]:
 
 
 def _word(found: tuple[str, ...] | None) -> str:
-    return "missing" if found is None else " ".join(found) or "there"
+    return "missing" if found is None else " ".join(found) or "present"
 
 
 def names(nodes: Iterable[object]) -> str:

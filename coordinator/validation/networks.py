@@ -1,4 +1,4 @@
-"""The tests of the category Network."""
+"""The Network tests."""
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
@@ -15,7 +15,7 @@ from protocol.names import NodeName
 
 REACHED_S = 2.0
 LOSS_MAX = 0.1
-"""Of heartbeats a cluster can lose some; more than this wants a look."""
+"""A cluster tolerates some lost heartbeats. A higher loss rate than this gets a warning."""
 
 
 def binding_order(facts: Facts) -> Finding:
@@ -26,28 +26,28 @@ def binding_order(facts: Facts) -> Finding:
 
 
 def network_configuration(facts: Facts) -> Finding:
-    """Networks as the cluster will see them: who is on each, whether the adapters fit, and what is
-    advised against.
-    """
+    """Check each network's adapters, addresses and MTUs, and add the configuration warnings."""
     found, rows = finding(facts), []
     for network in facts.networks:
         here = {node.name: _address(node, network) for node in facts.measured}
         on = [f"{name} {address}" for name, address in here.items() if address]
-        role = {0: "not for the cluster", 1: "cluster only"}.get(network.role, "cluster and client")
+        role = {0: "not used by the cluster", 1: "cluster only"}.get(
+            network.role, "cluster and client"
+        )
         rows.append((network.name, network.subnet, role, names(on)))
         if missing := [name for name, address in here.items() if not address]:
             found.warn(f"Network {network.name} has no adapter on {names(missing)}.")
         for name in _strangers(here, network):
             found.fail(
-                f"Node {name} has {here[name]} on network {network.name}, which is"
-                f" {network.subnet}: its address belongs to another network."
+                f"Node {name} has the address {here[name]} on network {network.name}, which is "
+                f"outside its subnet {network.subnet}."
             )
         if len(mtus := _mtus(facts, network)) > 1:
             found.warn(
-                f"Adapters on network {network.name} differ in their MTU: {names(sorted(mtus))}."
+                f"Adapters on network {network.name} have different MTUs: {names(sorted(mtus))}."
             )
     if facts.networks and not any(network.role for network in facts.networks):
-        found.fail("No network may be used by the cluster: give one the role 1 or 3.")
+        found.fail("No network is enabled for cluster use: set the role of one to 1 or 3.")
     for message in facts.advice:
         found.warn(message)
     found.tables = [Table("Networks", ("Network", "Subnet", "Use", "Adapters"), tuple(rows))]
@@ -59,8 +59,10 @@ def _address(node: NodeFacts, network: Network) -> str:
 
 
 def _strangers(here: Mapping[NodeName, str], network: Network) -> list[NodeName]:
-    """Who is on the network with an address of another one. Where nobody has an address of its
-    subnet, as on loopback, that is only how it is called.
+    """Return the nodes whose address is outside the network's subnet.
+
+    If no node's address is inside it, as on loopback, the subnet is only a label and none is
+    returned.
     """
     subnet = IPv4Network(network.subnet, strict=False)
     fits = {name: IPv4Address(address) in subnet for name, address in here.items() if address}
@@ -74,7 +76,7 @@ def _mtus(facts: Facts, network: Network) -> set[str]:
 
 @dataclass(frozen=True, slots=True)
 class Adapter:
-    """`subnet` is empty where the node could not tell its device."""
+    """A network adapter. `subnet` is empty if the node could not identify the device."""
 
     network: str
     subnet: str
@@ -83,7 +85,7 @@ class Adapter:
 
 
 def _adapters(node: NodeFacts) -> Iterator[Adapter]:
-    """As the node lists them; what makes no sense is left out."""
+    """Yield the adapters that the node lists, skipping malformed rows."""
     for row in node.rows(Topic.INTERFACES):
         with suppress(ValueError):
             network, address, device, mtu = row
@@ -92,27 +94,32 @@ def _adapters(node: NodeFacts) -> Iterator[Adapter]:
 
 
 def ip_configuration(facts: Facts) -> Finding:
-    """Each address once, each adapter in a subnet of its own, and more than one adapter."""
+    """Check for unique addresses, one adapter per subnet, and more than one adapter per node."""
     found = finding(facts)
     addresses = Counter(at for node in facts.measured for _, at in node.endpoint.addresses)
     for address, count in sorted(addresses.items()):
         if count > 1:
-            found.fail(f"The address {address} is given {count} times: each adapter needs its own.")
+            found.fail(
+                f"The address {address} is assigned {count} times: each adapter needs a unique "
+                "address."
+            )
     for node in facts.measured:
         if len(node.endpoint.addresses) == 1:
             found.warn(
-                f"Node {node.name} has one adapter only: when that fails the node is lost to the"
-                " cluster."
+                f"Node {node.name} has only one adapter, which is a single point of failure."
             )
         for subnet, adapters in _shared_subnets(node):
-            found.warn(f"Node {node.name} has {names(adapters)} in one subnet, {subnet}.")
+            found.warn(f"Node {node.name} has {names(adapters)} in the same subnet, {subnet}.")
     if not found.lines:
-        found.ok("Every adapter has an address and a subnet of its own.")
+        found.ok("Every adapter has a unique address and a separate subnet.")
     return found
 
 
 def _shared_subnets(node: NodeFacts) -> Iterator[tuple[str, list[str]]]:
-    """Devices are what counts: all addresses of one device are one adapter."""
+    """Yield the subnets with more than one device.
+
+    All addresses of a device count as one adapter.
+    """
     at: dict[str, dict[str, str]] = {}
     for one in _adapters(node):
         if one.subnet:
@@ -124,12 +131,12 @@ def _shared_subnets(node: NodeFacts) -> Iterator[tuple[str, list[str]]]:
 
 def subnets(facts: Facts) -> Finding:
     return inapplicable(
-        "Each network here is one subnet for all nodes: no name changes its address in a failover."
+        "Each hvlab network is a single subnet, so no name changes its address on failover."
     )
 
 
 def communication(facts: Facts) -> Finding:
-    """Every pair of interfaces, in both directions."""
+    """Check every pair of interfaces in both directions."""
     if (alone := lonely(facts)) is not None:
         return alone
     found, rows = finding(facts), []
@@ -142,15 +149,15 @@ def communication(facts: Facts) -> Finding:
                 _judge(found, facts, node, way)
     _lone_ways(found, facts)
     if not found.lines:
-        found.ok("Every node reaches every other on each network that both are on.")
+        found.ok("Every pair of nodes can communicate on each network that they share.")
     columns = ("From", "To", "Result", "Round trip", "Lost")
-    found.tables = [Table("Pairs of interfaces", columns, tuple(rows))]
+    found.tables = [Table("Interface pairs", columns, tuple(rows))]
     return found
 
 
 def _row(node: NodeFacts, way: WayTried) -> tuple[str, ...]:
     there = f"{way.node} - {way.there}"
-    strange = "not reached, as may be between networks"
+    strange = "not reached (different networks)"
     silent = "not reached" if way.network == way.there else strange
     lost = f"{way.sent - way.heard} of {way.sent}"
     delay = f"{way.delay_s * 1000:.2f} ms" if way.heard else ""
@@ -162,19 +169,19 @@ def _judge(found: Finding, facts: Facts, node: NodeFacts, way: WayTried) -> None
     matters = any(n.role for n in facts.networks if n.name == way.network)
     if not way.heard:
         say = found.fail if matters else found.warn
-        say(f"{ends}, yet {way.node} was not reached from {node.name} within {REACHED_S:g} s.")
+        say(f"{ends}, but {node.name} could not reach {way.node} within {REACHED_S:g} s.")
     elif way.heard < way.sent * (1 - LOSS_MAX):
         lost = way.sent - way.heard
         found.warn(f"{ends}, and {lost} of {way.sent} datagrams from {node.name} were lost.")
     elif way.delay_s > facts.timing.delay_s:
         found.warn(
-            f"{ends}, and a round trip takes {way.delay_s * 1000:.0f} ms: longer than the"
-            f" {facts.timing.delay_s * 1000:.0f} ms between two heartbeats."
+            f"{ends}, and a round trip takes {way.delay_s * 1000:.0f} ms, longer than the "
+            f"heartbeat interval of {facts.timing.delay_s * 1000:.0f} ms."
         )
 
 
 def _lone_ways(found: Finding, facts: Facts) -> None:
-    """What the cluster may use between two nodes, counted where it works in both directions."""
+    """Warn about node pairs that have only one cluster network working in both directions."""
     usable = {network.name for network in facts.networks if network.role}
     heard = {
         (node.name, way.node, way.network)
@@ -188,13 +195,13 @@ def _lone_ways(found: Finding, facts: Facts) -> None:
             both = [n for n in sorted(usable) if {(one, other, n), (other, one, n)} <= heard]
             if len(both) == 1:
                 found.warn(
-                    f"Nodes {one} and {other} reach each other over network {both[0]} only: a"
-                    " single fault parts them."
+                    f"Nodes {one} and {other} can communicate only over network {both[0]}, which "
+                    "is a single point of failure."
                 )
 
 
 def firewall(facts: Facts) -> Finding:
-    """Where datagrams arrive, the doors for connections must open, too."""
+    """Check that the TCP services are reachable wherever datagrams arrive."""
     if (alone := lonely(facts)) is not None:
         return alone
     found = finding(facts)
@@ -204,5 +211,5 @@ def firewall(facts: Facts) -> Finding:
                 for door in way.shut:
                     found.fail(f"Node {node.name} reaches {way.node}, but not {door}.")
     if not found.lines:
-        found.ok("Heartbeats, migrations and volumes are let through between all nodes.")
+        found.ok("Heartbeat, migration and volume traffic is allowed between all nodes.")
     return found

@@ -1,4 +1,4 @@
-"""The report of a validation as one page that needs nothing else: to be read, printed and kept."""
+"""The validation report as a self-contained, printable HTML page."""
 
 from datetime import UTC, datetime
 from typing import Any
@@ -8,14 +8,14 @@ import jinja2
 from coordinator.validation.words import Category
 
 ABOUT = {
-    Category.INVENTORY: "What the nodes are made of",
-    Category.NETWORK: "Whether the nodes reach one another",
-    Category.STORAGE: "Whether the disks can be shared",
-    Category.SYSTEM: "Whether the nodes are alike where they must be",
-    Category.CLUSTER: "Whether the cluster is set up well",
+    Category.INVENTORY: "Hardware and software of the nodes",
+    Category.NETWORK: "Connectivity between the nodes",
+    Category.STORAGE: "Suitability of the disks for shared use",
+    Category.SYSTEM: "Consistency of the nodes' configuration",
+    Category.CLUSTER: "Configuration of the existing cluster",
 }
 ROWS_SHOWN = 12
-"""Longer tables are folded."""
+"""Longer tables are collapsed."""
 
 PAGE = """<!doctype html>
 <html lang="en">
@@ -110,7 +110,7 @@ def _slug(name: str) -> str:
 
 
 def page(row: dict[str, Any]) -> str:
-    """`row`: a validation that has ended, as people see it. Whatever nodes have told is escaped."""
+    """Render the API data of a finished validation. All text is HTML-escaped."""
     made = jinja2.Environment(autoescape=True, undefined=jinja2.StrictUndefined)
     made.filters.update(moment=_moment, slug=_slug)
     about = {category.value: words for category, words in ABOUT.items()}

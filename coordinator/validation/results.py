@@ -1,4 +1,4 @@
-"""A validation as people and scripts see it, while it runs and afterwards."""
+"""The API data of a validation, while it runs and after it ends."""
 
 from collections.abc import Collection, Mapping
 from datetime import UTC, datetime
@@ -27,13 +27,13 @@ WORD_CHARS_MAX = 400
 
 
 def default_name(at: float) -> str:
-    """As the field names its reports, in universal time."""
+    """Return a report name in the Windows format, in UTC."""
     moment = datetime.fromtimestamp(at, UTC)
     return f"Test-Cluster on {moment:%Y.%m.%d} At {moment:%H.%M.%S}"
 
 
 def begun(number: int, name: str, nodes: Collection[str], at: float, term: int) -> Data:
-    """The row of one that has just begun."""
+    """Return the row of a validation that has just started."""
     return {
         "validation": number,
         "report": name or default_name(at),
@@ -52,7 +52,7 @@ def begun(number: int, name: str, nodes: Collection[str], at: float, term: int) 
 
 
 def ended(row: Data, state: str, results: Mapping[str, Data], at: float) -> Data:
-    """With all tests, those that were not selected among them, and what follows."""
+    """Return the final row, with all tests, including unselected ones, and the overall result."""
     tests = _bounded([results.get(test.name) or _unselected(test) for test in TESTS])
     verdicts = [Verdict(test["result"]) for test in tests]
     said = approval(verdicts)
@@ -69,17 +69,23 @@ def ended(row: Data, state: str, results: Mapping[str, Data], at: float) -> Data
 
 
 def _bounded(tests: list[Data]) -> list[Data]:
-    """All of it is one row of the store: what is too much loses its longest tables."""
+    """Drop the largest tables until the results fit into one store row."""
     while (size := len(pack({"tests": tests}))) > BYTES_MAX:
         longest = max(range(len(tests)), key=lambda at: len(pack({"": tests[at]["tables"]})))
-        line = Line(Verdict.SUCCESS, f"Its tables are left out: the report had {size} bytes.")
+        line = Line(
+            Verdict.SUCCESS,
+            f"This test's tables were omitted because the report was too large ({size} bytes).",
+        )
         lines = [*tests[longest]["lines"], _line(line)]
         tests[longest] = {**tests[longest], "tables": [], "lines": lines}
     return tests
 
 
 def categories(tests: Collection[Data]) -> list[Data]:
-    """The summary; what was not selected counts only where nothing of a category was."""
+    """Return each category's result.
+
+    Unselected tests count only if the whole category was unselected.
+    """
     found = []
     for category in Category:
         verdicts = {Verdict(t["result"]) for t in tests if t["category"] == category.value}
@@ -111,7 +117,7 @@ def _line(line: Line) -> Data:
 
 
 def _table(table: Table) -> Data:
-    """Bounded, since all of it is one row of the store."""
+    """Return a table as data, truncated because all results share one store row."""
     rows = [[word[:WORD_CHARS_MAX] for word in row] for row in table.rows[:ROWS_MAX]]
     if len(table.rows) > ROWS_MAX:
         more = f"{len(table.rows) - ROWS_MAX} more"

@@ -1,7 +1,8 @@
-"""Leads the one validation that runs: asks nodes, waits for them, has tests judged, keeps the rest.
+"""Runs a validation: sends tasks to the nodes, collects the answers, evaluates the tests and stores
+the result.
 
-What is measured is not kept before the end. A leader that resigns loses it, and the next one finds
-a row that says Running under an older term: nobody goes on with that.
+Measurements are stored only at the end, so they are lost if the leader changes. The next leader
+finds a Running row from an older term and does not resume it.
 """
 
 from dataclasses import dataclass, field
@@ -26,12 +27,12 @@ from protocol.messages.validations import Found, TryDisks
 from protocol.names import ClusterId, Incarnation, NodeName
 
 KEPT = 20
-"""So many validations are kept, the newest."""
+"""How many of the newest validations are retained."""
 
 
 @dataclass(frozen=True, slots=True)
 class Begin(RequestPlan):
-    """Its row is written before anybody is asked anything."""
+    """Check the request and write the validation's row, before any task is sent."""
 
     request: RequestId
     body: ValidateNodes
@@ -39,14 +40,14 @@ class Begin(RequestPlan):
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         if core_state.validating is not None:
             number = core_state.validating["validation"]
-            message = f"Validation {number} is running: wait for its end, or cancel it."
+            message = f"Validation {number} is running: wait for it to end, or cancel it."
             return Declined(409, "validation-runs", message)
         nodes = gathering.nodes_of(core_state, self.body.nodes)
         if isinstance(nodes, Declined):
             return nodes
         try:
             if not chosen(self.body.include, self.body.ignore):
-                message = "No test is left: ignore fewer, or include more."
+                message = "No tests are selected: include more or ignore fewer."
                 return Declined(422, "no-tests", message)
         except UnknownTest as error:
             return Declined(422, "unknown-test", str(error))
@@ -67,14 +68,14 @@ class Cancel(RequestPlan):
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         now = core_state.validating
         if now is None or now["validation"] != self.validation:
-            message = f"There is no validation {self.validation} that runs."
+            message = f"Validation {self.validation} is not running."
             return Declined(409, "not-running", message)
         return WriteSet()
 
 
 @dataclass(frozen=True, slots=True)
 class Keep(InternalPlan):
-    """The end of a validation, with all that it has found."""
+    """Store the results of a finished validation."""
 
     validation: int
 
@@ -87,7 +88,7 @@ class Keep(InternalPlan):
 
 
 def validation_plan(request: RequestId, body: Request) -> Plan | None:
-    """The plan for what is asked, if it is about validations."""
+    """Return the plan for a validation request, or None for any other request."""
     match body:
         case ValidateNodes():
             return Begin(request, body)
@@ -98,7 +99,7 @@ def validation_plan(request: RequestId, body: Request) -> Plan | None:
 
 @dataclass(slots=True)
 class Running:
-    """One validation. `asked` has who still owes which answer."""
+    """The state of the running validation. `pending` maps unanswered request ids to nodes."""
 
     facts: Facts
     wanted: frozenset[str]
@@ -112,17 +113,17 @@ class Running:
 
 
 class Validations:
-    """At most one runs at a time: it has the disks to itself."""
+    """Runs one validation at a time, because it needs exclusive use of the disks."""
 
     def __init__(self, context: CoreContext) -> None:
         self._context = context
         self._now: Running | None = None
         self._questions = 0
 
-    # ---- what operators want
+    # ---- Operator requests
 
     def begin(self, plan: Begin) -> None:
-        """Its row is written."""
+        """Start a validation whose row has been written."""
         state = self._context.state
         number = max(state.cache.validations)
         row = state.cache.validations[number].data
@@ -140,29 +141,29 @@ class Validations:
         if now is not None:
             now.course.close()
             if now.step is not None and now.step.stage is Stage.TRY:
-                self._ask(now, leaving(now.facts))  # nobody waits for the answers
+                self._ask(now, leaving(now.facts))  # the answers are not awaited
             self._judge(now, None, is_canceled=True)
             self._end(now, validation_row.CANCELED)
 
     def give_up(self) -> None:
-        """This coordinator leads no more."""
+        """Drop the running validation, because this coordinator lost leadership."""
         self._now, self._context.state.validating = None, None
 
-    # ---- what nodes say
+    # ---- Answers from nodes
 
     def told(self, agent: Agent, message: Measured) -> None:
         now = self._now
         asked = None if now is None else now.asked.get(message.request)
         is_mine = message.term == self._context.state.term
         if now is None or not is_mine or asked != (agent.node, agent.incarnation):
-            return  # of another validation or leader, or too late
+            return  # for another validation or leader, or late
         del now.asked[message.request]
         now.answers[agent.node] = message.found
         if not now.asked:
             self._go_on(now.answers)
 
     def tick(self) -> None:
-        """Whoever is silent for too long, or gone, is not waited for."""
+        """Stop waiting for nodes that timed out, disconnected or restarted."""
         now, state = self._now, self._context.state
         if now is None or now.step is None:
             return
@@ -173,13 +174,13 @@ class Validations:
         if not now.asked:
             self._go_on(now.answers)
 
-    # ---- its course
+    # ---- Steps
 
     def _go_on(self, answers: Answers | None) -> None:
-        """The next step; tests that wait for none of those to come are judged."""
+        """Start the next step, and evaluate the tests whose measurements are complete."""
         now, state = self._now, self._context.state
-        assert now is not None, "only one that runs goes on"
-        assert state.validating is not None, "it is seen while it runs"
+        assert now is not None, "only a running validation can advance"
+        assert state.validating is not None, "a running validation has a status"
         now.facts.in_use = gathering.in_use(state)
         while True:
             try:
@@ -215,7 +216,9 @@ class Validations:
             )
 
     def _judge(self, now: Running, before: Stage | None, is_canceled: bool = False) -> None:
-        """All selected tests of the stages `before` this one that have no result yet."""
+        """Evaluate the remaining selected tests of the stages before `before`, or all of them for
+        None.
+        """
         at = self._context.state.wall
         for test in TESTS:
             if test.name not in now.wanted or test.name in now.judged:
@@ -225,12 +228,16 @@ class Validations:
         now.step_at = at
 
     def _result(self, now: Running, test: ValidationTest, at: float, is_canceled: bool) -> Data:
-        finding = canceled("An operator cancelled it.") if is_canceled else test.judge(now.facts)
+        finding = (
+            canceled("An operator cancelled the validation.")
+            if is_canceled
+            else test.judge(now.facts)
+        )
         return results.result(test, finding, now.step_at, at)
 
     def _end(self, now: Running, state: str) -> None:
         core_state = self._context.state
-        assert core_state.validating is not None, "it is seen until it is written"
+        assert core_state.validating is not None, "a validation has a status until it is stored"
         self._now = None
         core_state.validating = results.ended(
             core_state.validating, state, now.judged, core_state.wall
@@ -238,5 +245,5 @@ class Validations:
         self._context.writer.put(Keep(core_state.validating["validation"]))
 
     def kept(self) -> None:
-        """It is in the store, and another may begin."""
+        """Allow the next validation, now that this one is stored."""
         self._context.state.validating = None

@@ -1,6 +1,6 @@
-"""The tests of the category Storage, and which disks are tried at all.
+"""The Storage tests and the selection of disks for them.
 
-Only a disk that every node sees and that nobody uses is tried. Others are skipped with a word.
+Only unused disks that every node sees are tested. The others are skipped, with the reason.
 """
 
 from collections import Counter
@@ -15,10 +15,10 @@ from protocol.messages.validations import Deed, DiskLook, DiskSaid
 from protocol.units import exact_size
 
 SLOW_S = 0.05
-"""Above this guests feel each write."""
+"""Above this latency, guests notice every write."""
 
 TOO_SLOW_S = 1.0
-"""Whoever holds a disk witness gives up a command after this time, and with it the vote."""
+"""The holder of a disk witness times out a command after this long, and gives up the vote."""
 
 CONTENTS = {
     DiskContent.UNKNOWN: "unknown",
@@ -30,38 +30,38 @@ CONTENTS = {
 }
 
 
-# ---- which disks
+# ---- Disk selection
 
 
 def skipped(facts: Facts, disk: DiskId, looks: list[tuple[NodeFacts, DiskLook]]) -> str:
-    """Why a disk is not tried; empty if it is."""
+    """Return why a disk is not tested, or an empty string if it is."""
     if disk in facts.in_use:
-        return f"it is {facts.in_use[disk]}: take it out of the cluster to have it tested"
+        return f"it is {facts.in_use[disk]}; remove it from the cluster to test it"
     if missing := {node.name for node in facts.measured} - {node.name for node, _ in looks}:
         return f"{names(sorted(missing))} cannot see it"
     if any(look.keys for _, look in looks):
-        return "somebody is registered with it, perhaps another cluster"
+        return "it has registered keys, possibly from another cluster"
     if any(look.content is DiskContent.FOREIGN for _, look in looks):
-        return "it holds what hvlab did not write, and may be in use"
-    return next((f"{node.name} says: {look.reason}" for node, look in looks if look.reason), "")
+        return "it holds data that hvlab did not write, and may be in use"
+    return next((f"{node.name} reports: {look.reason}" for node, look in looks if look.reason), "")
 
 
 def potential(facts: Facts) -> tuple[DiskId, ...]:
-    """The disks that are tried."""
+    """Return the disks to test."""
     return tuple(disk for disk, looks in facts.disks() if not skipped(facts, disk, looks))
 
 
 def _unseen(facts: Facts) -> Finding | None:
-    """The finding of a test about disks where there are none."""
+    """Return the finding for a disk test if no node sees a disk, else None."""
     seen = any(True for _ in facts.disks())
-    return None if seen else inapplicable("No node sees a disk of a SAN.")
+    return None if seen else inapplicable("No node sees a SAN disk.")
 
 
 def _nothing(facts: Facts) -> Finding | None:
-    """The finding of a test that has no disk to try."""
+    """Return the finding for a disk test if no disk can be tested, else None."""
     if (unseen := _unseen(facts)) is not None or potential(facts):
         return unseen
-    said = inapplicable("No disk is free to be tested.")
+    said = inapplicable("No disk is available for testing.")
     _tell_skipped(said, facts)
     return said
 
@@ -72,7 +72,7 @@ def _tell_skipped(found: Finding, facts: Facts) -> None:
             found.ok(f"Disk {disk} was skipped: {why}.")
 
 
-# ---- what is listed
+# ---- Listings
 
 
 def list_all(facts: Facts) -> Finding:
@@ -99,11 +99,11 @@ def list_potential(facts: Facts) -> Finding:
     return found
 
 
-# ---- what was seen of them
+# ---- Checks of the inventory
 
 
 def vital_data(facts: Facts) -> Finding:
-    """Each disk has an id and a serial number that no other has, the same for all nodes."""
+    """Check that each disk has a unique serial number, and the same one on all nodes."""
     if (unseen := _unseen(facts)) is not None:
         return unseen
     found = finding(facts)
@@ -111,7 +111,10 @@ def vital_data(facts: Facts) -> Finding:
     for disk, looks in facts.disks():
         told = {look.serial for _, look in looks if not look.reason}
         if len(told) > 1:
-            found.fail(f"Disk {disk} tells nodes different serial numbers: {names(sorted(told))}.")
+            found.fail(
+                f"Disk {disk} reports different serial numbers to different nodes: "
+                f"{names(sorted(told))}."
+            )
         elif told == {""}:
             found.warn(f"Disk {disk} has no serial number.")
         elif told:
@@ -119,14 +122,16 @@ def vital_data(facts: Facts) -> Finding:
     for serial, count in sorted(Counter(serials.values()).items()):
         if count > 1:
             alike = [disk for disk, one in serials.items() if one == serial]
-            found.fail(f"Disks {names(alike)} have one serial number, {serial}.")
+            found.fail(f"Disks {names(alike)} have the same serial number, {serial}.")
     if not found.lines:
-        found.ok("Every disk has an id and a serial number of its own.")
+        found.ok("Every disk has a unique id and serial number.")
     return found
 
 
 def multipath(facts: Facts) -> Finding:
-    """All nodes reach a disk over as many paths, and all of those are up."""
+    """Check that all nodes have the same number of paths to each disk, and that all paths are
+    up.
+    """
     if (unseen := _unseen(facts)) is not None:
         return unseen
     found = finding(facts)
@@ -139,11 +144,11 @@ def multipath(facts: Facts) -> Finding:
                 )
         if len({look.paths for _, look in looks}) > 1:
             counts = [f"{node.name} {look.paths}" for node, look in looks]
-            found.warn(f"Disk {disk} has not as many paths everywhere: {names(counts)}.")
+            found.warn(f"Nodes have different numbers of paths to disk {disk}: {names(counts)}.")
         elif looks and looks[0][1].paths == 1:
-            found.warn(f"Disk {disk} has one path: when that fails its nodes lose it.")
+            found.warn(f"Disk {disk} has only one path, which is a single point of failure.")
     if not found.lines:
-        found.ok("All nodes reach each disk over as many paths.")
+        found.ok("All nodes have the same number of paths to each disk.")
     return found
 
 
@@ -164,11 +169,11 @@ def file_system(facts: Facts) -> Finding:
     return found
 
 
-# ---- what was tried
+# ---- Checks of the disk test results
 
 
 def latency(facts: Facts) -> Finding:
-    """The slowest of some reads and writes that each node has made."""
+    """Check the slowest read and write that each node measured."""
     if (nothing := _nothing(facts)) is not None:
         return nothing
     found, rows = finding(facts), []
@@ -180,28 +185,32 @@ def latency(facts: Facts) -> Finding:
         slowest_s = max(tried.read_s, tried.write_s)
         if slowest_s > SLOW_S:
             say = found.fail if slowest_s > TOO_SLOW_S else found.warn
-            say(f"Disk {tried.disk} took {slowest_s * 1000:.0f} ms to answer node {node}.")
+            say(f"Disk {tried.disk} took {slowest_s * 1000:.0f} ms to respond to node {node}.")
     if not rows:
         return canceled("No disk could be written to: see Validate SCSI-3 Persistent Reservation.")
     columns = ("Disk", "Node", "Slowest read, ms", "Slowest write, ms")
     found.tables = [Table("Latency", columns, tuple(rows))]
     if not found.lines:
-        found.ok(f"Every disk answers within {SLOW_S * 1000:.0f} ms.")
+        found.ok(f"Every disk responds within {SLOW_S * 1000:.0f} ms.")
     return found
 
 
 def reservation(facts: Facts) -> Finding:
     if (nothing := _nothing(facts)) is not None:
         return nothing
-    return _judged(facts, Part.RESERVATION, "takes a reservation, and keeps it against others")
+    return _judged(
+        facts, Part.RESERVATION, "accepts a reservation and enforces it against other nodes"
+    )
 
 
 def arbitration(facts: Facts) -> Finding:
-    return _together(facts, Part.ARBITRATION, "stays with its owner when another challenges it")
+    return _together(
+        facts, Part.ARBITRATION, "stays with its owner when another node challenges it"
+    )
 
 
 def failover(facts: Facts) -> Finding:
-    found = _together(facts, Part.FAILOVER, "moves to every node")
+    found = _together(facts, Part.FAILOVER, "fails over to every node")
     for disk in potential(facts):
         digests = {
             done.tried.digest
@@ -209,19 +218,19 @@ def failover(facts: Facts) -> Finding:
             if done.tried.disk == disk and done.tried.digest
         }
         if len(digests) > 1:
-            found.fail(f"Disk {disk} does not show all nodes the same data.")
+            found.fail(f"Disk {disk} does not return the same data to all nodes.")
     return found
 
 
 def simultaneous(facts: Facts) -> Finding:
-    """All disks have moved in the same rounds."""
+    """Check the failover rounds, in which all disks moved at the same time."""
     if len(potential(facts)) == 1:
-        return inapplicable("One disk alone cannot fail over together with others.")
-    return _together(facts, Part.FAILOVER, "moves together with the others")
+        return inapplicable("Simultaneous failover needs at least two disks.")
+    return _together(facts, Part.FAILOVER, "fails over together with the other disks")
 
 
 def contest(facts: Facts) -> Finding:
-    """Each disk has gone to exactly one of those who reached for it at once."""
+    """Check that exactly one of the competing nodes acquired each disk."""
     if (nothing := _not_together(facts)) is not None:
         return nothing
     found = finding(facts)
@@ -231,9 +240,14 @@ def contest(facts: Facts) -> Finding:
         reached = [done for done in moves if done.tried.deed is Deed.RESERVE]
         owners = [done.move.node for done in reached if done.tried.said is DiskSaid.DONE]
         if len(owners) == 1:
-            found.ok(f"Disk {disk} went to {owners[0]} when all nodes reached for it at once.")
+            found.ok(
+                f"Disk {disk} was acquired by {owners[0]} alone when all nodes competed for it."
+            )
         else:
-            found.fail(f"Disk {disk} went to {names(owners) or 'nobody'}: one node was to have it.")
+            found.fail(
+                f"Disk {disk} was acquired by {names(owners) or 'no node'}; expected exactly one "
+                "node."
+            )
     return found
 
 
@@ -243,11 +257,13 @@ def _together(facts: Facts, part: Part, praise: str) -> Finding:
 
 
 def _not_together(facts: Facts) -> Finding | None:
-    """Why several nodes cannot be tried with a disk."""
+    """Return the finding for a multi-node disk test that cannot run, else None."""
     if (nothing := lonely(facts) or _nothing(facts)) is not None:
         return nothing
     if not all(done.is_right for done in _of(facts, Part.RESERVATION)):
-        return canceled("Validate SCSI-3 Persistent Reservation has failed, and this rests on it.")
+        return canceled(
+            "This test depends on Validate SCSI-3 Persistent Reservation, which failed."
+        )
     return None
 
 
@@ -259,7 +275,7 @@ def _judged(facts: Facts, part: Part, praise: str) -> Finding:
         if moves and all(done.is_right for done in moves):
             found.ok(f"Disk {disk} {praise}.")
         elif not moves:
-            found.cancel(f"Disk {disk} was not tried: it has failed an earlier test.")
+            found.cancel(f"Disk {disk} was not tested because it failed an earlier test.")
     _tell_skipped(found, facts)
     return found
 

@@ -1,4 +1,4 @@
-"""The tests of the category System Configuration: whether nodes are alike where they must be."""
+"""The System Configuration tests, which check that the nodes are configured consistently."""
 
 from coordinator.membership.installations import why_unfit
 from coordinator.validation.facts import Facts, NodeFacts, Rows
@@ -10,11 +10,14 @@ UNSIGNED = "E"
 
 
 def directory(facts: Facts) -> Finding:
-    return inapplicable("Nodes here belong to no domain: there is no directory to compare.")
+    return inapplicable("hvlab nodes are not in a domain, so there is no directory to compare.")
 
 
 def installation(facts: Facts) -> Finding:
-    """Hyper-V Server is a Server Core, too; who has a desktop does not go with who has none."""
+    """Check that full and Server Core installations are not mixed.
+
+    Hyper-V Server counts as Server Core.
+    """
     found = finding(facts)
     rows = tuple((node.name, node.installation.edition.full_name) for node in facts.measured)
     found.tables = [Table("Installations", ("Node", "Edition"), rows)]
@@ -22,8 +25,8 @@ def installation(facts: Facts) -> Finding:
     full = [node.name for node in facts.measured if not node.installation.edition.is_core]
     if core and full:
         found.fail(
-            f"{names(full)} have the full installation and {names(core)} Server Core: a cluster has"
-            " nodes of one kind."
+            f"Installation options differ (full: {names(full)}; Server Core: {names(core)}): all "
+            "nodes of a cluster must use the same one."
         )
     elif core or full:
         found.ok(f"All nodes have {'Server Core' if core else 'the full installation'}.")
@@ -32,19 +35,19 @@ def installation(facts: Facts) -> Finding:
 
 def system_drive(facts: Facts) -> Finding:
     return inapplicable(
-        "Nodes here have no drive letters: all of them find shared volumes under one folder."
+        "hvlab nodes have no drive letters; all of them mount shared volumes under the same folder."
     )
 
 
 def signed_drivers(facts: Facts) -> Finding:
-    """The kernel marks a module that nobody signed."""
+    """Warn about modules that the kernel marks as unsigned."""
     found = finding(facts)
     for node in facts.measured:
         unsigned = [row[0] for row in unsigned_drivers(node)]
         if unsigned:
-            found.warn(f"Node {node.name} runs drivers that nobody signed: {names(unsigned)}.")
+            found.warn(f"Node {node.name} has unsigned drivers: {names(unsigned)}.")
         else:
-            found.ok(f"Node {node.name} runs no driver that nobody signed.")
+            found.ok(f"Node {node.name} has no unsigned drivers.")
     return found
 
 
@@ -59,11 +62,11 @@ def list_unsigned(facts: Facts) -> Finding:
 
 
 def service_settings(facts: Facts) -> Finding:
-    """Ports may differ; how a node finds written pages decides how well it migrates."""
+    """Compare the dirty page trackers, which affect migration speed. Ports may differ."""
     found = finding(facts)
     found.tables = by_node(facts, ("Service", "Setting"), lambda node: node.rows(Topic.SERVICES))
     for message in differing(facts, _tracker):
-        found.warn(f"{message} Migrations from these nodes cost different times.")
+        found.warn(f"{message} Migration times from these nodes will differ.")
     return found
 
 
@@ -76,14 +79,16 @@ def dumps(facts: Facts) -> Finding:
     found.tables = by_node(facts, ("Setting", "Value"), lambda node: node.rows(Topic.DUMPS))
     for node in facts.measured:
         if ("restart pending", "yes") in node.rows(Topic.DUMPS):
-            found.warn(f"Node {node.name} waits for a restart: do that before it joins a cluster.")
+            found.warn(
+                f"Node {node.name} has a restart pending: restart it before it joins a cluster."
+            )
     for message in differing(facts, lambda node: node.rows(Topic.DUMPS)):
         found.warn(message)
     return found
 
 
 def services(facts: Facts) -> Finding:
-    """The feature that brings the cluster service, and a node's own doors, tried from itself."""
+    """Check that Failover Clustering is installed and that each node can reach its own services."""
     found = finding(facts)
     for node in facts.measured:
         if reason := why_unfit(node.name, node.installation):
@@ -93,16 +98,19 @@ def services(facts: Facts) -> Finding:
         silent = [way.network for way in own if not way.heard]
         shut = [door for way in own for door in way.shut]
         if silent:
-            found.fail(f"Node {node.name} does not hear heartbeats of its own on {names(silent)}.")
+            found.fail(f"Node {node.name} does not receive its own heartbeats on {names(silent)}.")
         for door in shut:
             found.fail(f"Node {node.name} does not serve {door}.")
         if not silent and not shut and node.installation.clustering:
-            found.ok(f"All services of node {node.name} answer.")
+            found.ok(f"All services of node {node.name} respond.")
     return found
 
 
 def processors(facts: Facts) -> Finding:
-    """Of another architecture a node cannot be; of another kind its VMs need compatibility."""
+    """Fail on different architectures.
+
+    Warn about vendors and features that restrict live migration.
+    """
     found = finding(facts)
     for message in differing(facts, _architecture):
         found.fail(message)
@@ -111,17 +119,17 @@ def processors(facts: Facts) -> Finding:
         for n in facts.measured
     ]
     columns = ("Node", "Maker", "Processor", "Features")
-    found.tables = [Table("Processors that guests are given", columns, tuple(rows))]
+    found.tables = [Table("Processors presented to guests", columns, tuple(rows))]
     makers = {node.processor.maker.value for node in facts.measured}
     if len(makers) > 1:
         found.warn(
-            f"The processors are of {names(sorted(makers))}: no running VM moves from one maker's"
-            " to another's."
+            f"The processors are from different vendors ({names(sorted(makers))}): running VMs "
+            "cannot migrate between vendors."
         )
     elif len({node.processor.features for node in facts.measured}) > 1:
         found.warn(
-            "The processors have different features: a VM moves to a node with fewer only with"
-            " processor compatibility."
+            "The processors have different features: a VM needs processor compatibility to "
+            "migrate to a node with fewer."
         )
     elif facts.measured:
         found.ok("All processors have the same architecture and features.")
@@ -133,15 +141,18 @@ def _architecture(node: NodeFacts) -> Rows:
 
 
 def service_packs(facts: Facts) -> Finding:
-    return _alike(facts, Topic.SYSTEM, "All nodes run the same release of the same system.")
+    return _alike(facts, Topic.SYSTEM, "All nodes run the same operating system and release.")
 
 
 def updates(facts: Facts) -> Finding:
-    return _alike(facts, Topic.SOFTWARE, "All nodes have the same software in the same versions.")
+    return _alike(facts, Topic.SOFTWARE, "All nodes have the same software versions.")
 
 
 def _alike(facts: Facts, topic: Topic, praise: str) -> Finding:
-    """Nodes that differ can be a cluster for the time of an upgrade."""
+    """Compare the nodes on a topic.
+
+    Differences are only warnings, since they are normal during an upgrade.
+    """
     found = finding(facts)
     for message in differing(facts, lambda node: node.rows(topic)):
         found.warn(message)

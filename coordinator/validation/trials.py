@@ -1,7 +1,7 @@
-"""What is tried on disks, round by round, and what each disk ought to say to it.
+"""The rounds of the disk tests, and the expected result of each operation.
 
-All disks go through a round at once, so each failover is one of all disks together. The nodes take
-a disk from one another in their order, and at the end all reach for it at once.
+All disks go through each round together, so every failover is a simultaneous one. The nodes take
+over the disks in order, and finally all compete for them at once.
 """
 
 import enum
@@ -14,18 +14,21 @@ from protocol.names import NodeName
 
 
 class Part(enum.Enum):
-    """Which promise of a disk a round is about."""
+    """The property that a round tests. The value is shown as the validation's progress."""
 
-    RESERVATION = "a reservation can be had, and keeps others from writing"
-    ARBITRATION = "its holder keeps the disk against who challenges it"
-    FAILOVER = "the disk moves to each node, with what is on it"
-    CONTEST = "of all who reach for a free disk one gets it"
-    END = "nothing is left on the disk"
+    RESERVATION = "Disk reservation: a reservation blocks writes from other nodes"
+    ARBITRATION = "Disk arbitration: the owner keeps a disk against a challenger"
+    FAILOVER = "Disk failover: each node takes over the disks and their data"
+    CONTEST = "Multiple arbitration: exactly one node acquires a free disk"
+    END = "Disk cleanup: removing the test keys"
 
 
 @dataclass(frozen=True, slots=True)
 class Move:
-    """What `node` does to each disk in a round; in a contest `expected` is None: one of all."""
+    """What `node` does to each disk in a round.
+
+    `expected` is None in a contest, where any node may win.
+    """
 
     node: NodeName
     deed: Deed
@@ -47,7 +50,7 @@ class Round:
 
 @dataclass(frozen=True, slots=True)
 class Done:
-    """One move on one disk, and what came of it."""
+    """The result of one operation on one disk."""
 
     part: Part
     move: Move
@@ -55,14 +58,17 @@ class Done:
 
     @property
     def is_right(self) -> bool:
-        """As it ought to be; a contest is judged by all of it."""
+        """Whether the result is as expected.
+
+        In a contest this only means that there was no error.
+        """
         if self.move.expected is None:
             return self.tried.said is not DiskSaid.FAILED
         return self.tried.said is self.move.expected
 
 
 def rounds(nodes: Sequence[NodeName]) -> Iterator[Round]:
-    """From clean disks to clean disks."""
+    """Yield all rounds. The first and the last remove the test keys."""
     first, others = nodes[0], nodes[1:]
     yield Round(Part.RESERVATION, (Move(first, Deed.CLEAN),))
     yield _by_all(Part.RESERVATION, nodes, Deed.REGISTER)
@@ -84,7 +90,7 @@ def rounds(nodes: Sequence[NodeName]) -> Iterator[Round]:
 
 
 def leaving(nodes: Iterable[NodeName]) -> Round:
-    """Whatever has come before, nothing of it is left on the disks."""
+    """Return the round in which every node removes its key from the disks."""
     return _by_all(Part.END, nodes, Deed.LEAVE)
 
 
@@ -100,11 +106,11 @@ def _by_all(
 def outcome(
     now: Round, disks: Sequence[DiskId], answers: dict[NodeName, tuple[Tried, ...]]
 ) -> Iterator[Done]:
-    """Every move on every disk; of a node that did not answer each has failed."""
+    """Yield the result of each operation on each disk. A missing answer counts as a failure."""
     for move in now.moves:
         told = {one.disk: one for one in answers.get(move.node, ()) if one.deed is move.deed}
         for disk in disks:
-            silent = Tried(disk, move.deed, DiskSaid.FAILED, reason="The node did not answer.")
+            silent = Tried(disk, move.deed, DiskSaid.FAILED, reason="The node did not respond.")
             yield Done(now.part, move, told.get(disk, silent))
 
 
@@ -114,15 +120,15 @@ WORDS = {
     Deed.RESERVE: "reserve",
     Deed.PREEMPT: "take over",
     Deed.REWRITE: "write to",
-    Deed.LEAVE: "give up its key with",
+    Deed.LEAVE: "unregister from",
 }
 
 
 def complaint(done: Done) -> str:
-    """What is wrong with a move that did not end as it ought to."""
+    """Describe an unexpected result."""
     move, tried = done.move, done.tried
     what = f"{WORDS[move.deed]} disk {tried.disk}"
     if tried.said is DiskSaid.DONE:
-        return f"Node {move.node} could {what} although another node has reserved it."
-    why = tried.reason or "A reservation keeps it out that should not be there."
+        return f"Node {move.node} was able to {what} although another node had reserved it."
+    why = tried.reason or "An unexpected reservation blocked it."
     return f"Node {move.node} could not {what}: {why}"

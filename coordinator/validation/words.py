@@ -1,4 +1,4 @@
-"""How a validation speaks: tests, what each has found, and what follows from all of them."""
+"""The result types of validation: verdicts, findings and the overall approval."""
 
 import enum
 from collections.abc import Iterable
@@ -8,7 +8,7 @@ from coordinator.store.validation_row import Approval
 
 
 class Verdict(enum.Enum):
-    """Of one line, one test or one category, the worst first."""
+    """The result of a line, a test or a category, worst first."""
 
     FAILED = "Failed"
     WARNING = "Warning"
@@ -22,12 +22,12 @@ BY_WEIGHT = tuple(Verdict)
 
 
 def worst(verdicts: Iterable[Verdict]) -> Verdict:
-    """What counts for several together; of nothing at all it is a success."""
+    """Return the worst verdict, or success if there is none."""
     return min(verdicts, key=BY_WEIGHT.index, default=Verdict.SUCCESS)
 
 
 class Category(enum.Enum):
-    """The groups of tests, in the order of the report."""
+    """The test categories, in report order."""
 
     INVENTORY = "Inventory"
     NETWORK = "Network"
@@ -38,7 +38,7 @@ class Category(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """One sentence about nodes, networks or disks by their names."""
+    """One sentence of a finding, with its verdict."""
 
     verdict: Verdict
     text: str
@@ -46,7 +46,7 @@ class Line:
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """`rows` have as many words as there are `columns`."""
+    """A table of a finding. Each row has one cell per column."""
 
     title: str
     columns: tuple[str, ...]
@@ -55,7 +55,7 @@ class Table:
 
 @dataclass(slots=True)
 class Finding:
-    """What a test has found, in the order in which it is told."""
+    """The result of one test, in display order."""
 
     lines: list[Line] = field(default_factory=list)
     tables: list[Table] = field(default_factory=list)
@@ -86,17 +86,19 @@ def canceled(reason: str) -> Finding:
 
 
 SENTENCES = {
-    Approval.APPROVED: "All tests have passed: these nodes are fit for a cluster.",
-    Approval.CONDITIONALLY: "These nodes are fit for a cluster; look at the warnings first.",
-    Approval.SKIPPED: "Nothing has failed, but not all tests were selected: run all of them before"
-    " you rely on it.",
-    Approval.NOT_APPROVED: "These nodes are not fit for a cluster as they are: put right what has"
-    " failed, and validate again.",
+    Approval.APPROVED: "All tests passed: these nodes are suitable for a cluster.",
+    Approval.CONDITIONALLY: "These nodes are suitable for a cluster; review the warnings first.",
+    Approval.SKIPPED: "No test failed, but some were not selected: run all tests before you rely "
+    "on the result.",
+    Approval.NOT_APPROVED: "These nodes are not suitable for a cluster: fix the failures and "
+    "validate again.",
 }
 
 
 def approval(verdicts: Iterable[Verdict]) -> Approval:
-    """Of the verdicts of all tests, those that did not run among them."""
+    """Return the overall result from the verdicts of all tests, including those that did not
+    run.
+    """
     found = set(verdicts)
     if found & {Verdict.FAILED, Verdict.CANCELED}:
         return Approval.NOT_APPROVED

@@ -102,7 +102,7 @@ def sees(**fields: object) -> Spoil:
 SPOILED: list[tuple[str, Spoil, Verdict, str]] = [
     (
         *("Validate Cluster Network Configuration", lambda f: address(f, 0, (MGMT, "10.9.9.1"))),
-        *(Verdict.FAILED, "node1 has 10.9.9.1 on network mgmt"),
+        *(Verdict.FAILED, "node1 has the address 10.9.9.1 on network mgmt"),
     ),
     (
         *("Validate Cluster Network Configuration", lambda f: address(f, 0, (MGMT, "10.0.1.1"))),
@@ -111,21 +111,21 @@ SPOILED: list[tuple[str, Spoil, Verdict, str]] = [
     (
         "Validate Cluster Network Configuration",
         lists(Topic.INTERFACES, MGMT, "10.0.1.2/24", "eth0", "9000"),
-        *(Verdict.WARNING, "differ in their MTU: 1500, 9000"),
+        *(Verdict.WARNING, "have different MTUs: 1500, 9000"),
     ),
     (
         "Validate Cluster Network Configuration",
         lambda f: setattr(f, "networks", tuple(replace(n, role=0) for n in NETWORKS)),
-        *(Verdict.FAILED, "No network may be used by the cluster"),
+        *(Verdict.FAILED, "No network is enabled for cluster use"),
     ),
     (
         "Validate IP Configuration",
         lambda f: address(f, 0, (MGMT, "10.0.1.2"), (CSV, "10.0.2.1")),
-        *(Verdict.FAILED, "10.0.1.2 is given 2 times"),
+        *(Verdict.FAILED, "10.0.1.2 is assigned 2 times"),
     ),
     (
         *("Validate IP Configuration", lambda f: address(f, 0, (MGMT, "10.0.1.1"))),
-        *(Verdict.WARNING, "node1 has one adapter only"),
+        *(Verdict.WARNING, "node1 has only one adapter"),
     ),
     (
         "Validate IP Configuration",
@@ -135,11 +135,11 @@ SPOILED: list[tuple[str, Spoil, Verdict, str]] = [
             (MGMT, "10.0.1.1/16", "eth0", ""),
             (CSV, "10.0.2.1/16", "eth1", ""),
         ),
-        *(Verdict.WARNING, "node1 has csv, mgmt in one subnet, 10.0.0.0/16"),
+        *(Verdict.WARNING, "node1 has csv, mgmt in the same subnet, 10.0.0.0/16"),
     ),
     (
         *("Validate Network Communication", lambda f: ways(f, 0, CSV, heard=0)),
-        *(Verdict.FAILED, "node2 was not reached from node1 within 2 s"),
+        *(Verdict.FAILED, "node1 could not reach node2 within 2 s"),
     ),
     (
         *("Validate Network Communication", lambda f: ways(f, 0, CSV, heard=8)),
@@ -152,7 +152,7 @@ SPOILED: list[tuple[str, Spoil, Verdict, str]] = [
     (
         "Validate Network Communication",
         lambda f: setattr(f, "networks", (NETWORKS[0], replace(NETWORKS[1], role=0))),
-        *(Verdict.WARNING, "reach each other over network mgmt only"),
+        *(Verdict.WARNING, "only over network mgmt"),
     ),
     (
         "Validate Windows Firewall Configuration",
@@ -161,7 +161,7 @@ SPOILED: list[tuple[str, Spoil, Verdict, str]] = [
     ),
     (
         *("Validate Required Services", lambda f: itself(f, heard=0)),
-        *(Verdict.FAILED, "node1 does not hear heartbeats of its own on mgmt, csv"),
+        *(Verdict.FAILED, "node1 does not receive its own heartbeats on mgmt, csv"),
     ),
     (
         *("Validate Required Services", lambda f: itself(f, shut=("volumes",))),
@@ -173,7 +173,7 @@ SPOILED: list[tuple[str, Spoil, Verdict, str]] = [
     ),
     (
         *("Validate Operating System Installation Option", set_up(edition=Edition.ENTERPRISE)),
-        *(Verdict.FAILED, "node2 have the full installation and node1 Server Core"),
+        *(Verdict.FAILED, "full: node2; Server Core: node1"),
     ),
     (
         *("Validate File System", sees(content=DiskContent.DAMAGED)),
@@ -185,24 +185,24 @@ SPOILED: list[tuple[str, Spoil, Verdict, str]] = [
     ),
     (
         *("Validate Microsoft MPIO-based disks", sees(paths=1, paths_up=1)),
-        *(Verdict.WARNING, "not as many paths everywhere: node1 2, node2 1"),
+        *(Verdict.WARNING, "numbers of paths to disk 6001: node1 2, node2 1"),
     ),
     (
         *("Validate SCSI device Vital Product Data (VPD)", sees(serial="other")),
-        *(Verdict.FAILED, "different serial numbers: SN6001, other"),
+        *(Verdict.FAILED, "different serial numbers to different nodes: SN6001, other"),
     ),
     (
         "Validate SCSI device Vital Product Data (VPD)",
         lambda f: [disks(n, look(ONE, serial="A"), look(TWO, serial="A")) for n in f.nodes],  # type: ignore[return-value,func-returns-value]
-        *(Verdict.FAILED, "Disks 6001, 6002 have one serial number, A"),
+        *(Verdict.FAILED, "Disks 6001, 6002 have the same serial number, A"),
     ),
     (
         *("Validate Disk Access Latency", lambda f: slow(f, 0.2)),
-        *(Verdict.WARNING, "6001 took 200 ms to answer node node1"),
+        *(Verdict.WARNING, "6001 took 200 ms to respond to node node1"),
     ),
     (
         *("Validate Disk Access Latency", lambda f: slow(f, 2.0)),
-        *(Verdict.FAILED, "6001 took 2000 ms to answer node node1"),
+        *(Verdict.FAILED, "6001 took 2000 ms to respond to node node1"),
     ),
     (
         "Validate SCSI-3 Persistent Reservation",
@@ -214,12 +214,18 @@ SPOILED: list[tuple[str, Spoil, Verdict, str]] = [
     (
         "Validate SCSI-3 Persistent Reservation",
         lambda f: trial(f, Part.RESERVATION, Deed.REWRITE, DiskSaid.DONE),
-        *(Verdict.FAILED, "node2 could write to disk 6001 although another node has reserved it"),
+        *(
+            Verdict.FAILED,
+            "node2 was able to write to disk 6001 although another node had reserved it",
+        ),
     ),
     (
         "Validate Disk Arbitration",
         lambda f: trial(f, Part.ARBITRATION, Deed.RESERVE, DiskSaid.DONE),
-        *(Verdict.FAILED, "node2 could reserve disk 6001 although another node has reserved it"),
+        *(
+            Verdict.FAILED,
+            "node2 was able to reserve disk 6001 although another node had reserved it",
+        ),
     ),
     (
         "Validate Disk Failover",
@@ -228,7 +234,7 @@ SPOILED: list[tuple[str, Spoil, Verdict, str]] = [
     ),
     (
         *("Validate Disk Failover", other_data),
-        *(Verdict.FAILED, "6001 does not show all nodes the same data"),
+        *(Verdict.FAILED, "6001 does not return the same data to all nodes"),
     ),
     (
         "Validate Simultaneous Failover",
@@ -238,16 +244,16 @@ SPOILED: list[tuple[str, Spoil, Verdict, str]] = [
     (
         "Validate Multiple Arbitration",
         lambda f: trial(f, Part.CONTEST, Deed.RESERVE, DiskSaid.DONE),
-        *(Verdict.FAILED, "6001 went to node1, node2: one node was to have it"),
+        *(Verdict.FAILED, "6001 was acquired by node1, node2; expected exactly one node"),
     ),
     (
         "Validate Multiple Arbitration",
         lambda f: trial(f, Part.RESERVATION, Deed.RESERVE, DiskSaid.FAILED),
-        *(Verdict.CANCELED, "Validate SCSI-3 Persistent Reservation has failed"),
+        *(Verdict.CANCELED, "Validate SCSI-3 Persistent Reservation, which failed"),
     ),
     (
         *("Validate All Drivers Signed", lists(Topic.DRIVERS, "odd", "Live", "OE")),
-        *(Verdict.WARNING, "node2 runs drivers that nobody signed: odd"),
+        *(Verdict.WARNING, "node2 has unsigned drivers: odd"),
     ),
     (
         *("Validate Cluster Service and Driver Settings",),
@@ -256,7 +262,7 @@ SPOILED: list[tuple[str, Spoil, Verdict, str]] = [
     ),
     (
         *("Validate Memory Dump Settings", lists(Topic.DUMPS, "restart pending", "yes")),
-        *(Verdict.WARNING, "node2 waits for a restart"),
+        *(Verdict.WARNING, "node2 has a restart pending"),
     ),
     (
         *("Validate Same Processor Architecture", lists(Topic.MACHINE, "architecture", "aarch64")),
@@ -264,11 +270,11 @@ SPOILED: list[tuple[str, Spoil, Verdict, str]] = [
     ),
     (
         *("Validate Same Processor Architecture", mixed),
-        *(Verdict.WARNING, "no running VM moves from one maker's"),
+        *(Verdict.WARNING, "cannot migrate between vendors"),
     ),
     (
         *("Validate Same Processor Architecture", newer),
-        *(Verdict.WARNING, "only with processor compatibility"),
+        *(Verdict.WARNING, "needs processor compatibility"),
     ),
     (
         *("Validate Service Pack Levels", lists(Topic.SYSTEM, "kernel", "6.2")),
@@ -323,12 +329,12 @@ def test_every_test_that_judges_has_something_that_spoils_it() -> None:
 
 def test_a_node_that_was_not_measured_fails_what_is_about_nodes() -> None:
     known = facts(3)
-    known.nodes[2].trouble = "it did not answer in time."
+    known.nodes[2].trouble = "it did not respond in time."
 
     told = found("Validate Software Update Levels", known)
 
     assert told.verdict is Verdict.FAILED
-    assert told.lines[0].text == "Node node3 was not tested: it did not answer in time."
+    assert told.lines[0].text == "Node node3 was not tested: it did not respond in time."
 
 
 @pytest.mark.parametrize(
@@ -336,9 +342,9 @@ def test_a_node_that_was_not_measured_fails_what_is_about_nodes() -> None:
     [
         (lambda f: f.in_use.update({ONE: "Cluster Disk 1 (Witness)"}), "it is Cluster Disk 1"),
         (lambda f: disks(f.nodes[1], look(TWO)), "node2 cannot see it"),
-        (sees(keys=2), "somebody is registered with it"),
-        (sees(content=DiskContent.FOREIGN), "it holds what hvlab did not write"),
-        (sees(reason="No path."), "node2 says: No path."),
+        (sees(keys=2), "it has registered keys"),
+        (sees(content=DiskContent.FOREIGN), "it holds data that hvlab did not write"),
+        (sees(reason="No path."), "node2 reports: No path."),
     ],
 )
 def test_a_disk_that_may_be_in_use_is_skipped_with_a_word(spoil: Spoil, why: str) -> None:

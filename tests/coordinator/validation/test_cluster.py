@@ -26,12 +26,12 @@ WITNESS = {"name": "Witness", "counted": True}
 @pytest.mark.parametrize(
     ("votes", "verdict", "sentence"),
     [
-        ({}, Verdict.SUCCESS, "fits this cluster"),
-        ({"votes": 4}, Verdict.WARNING, "even number, which can be halved: give the cluster a"),
-        ({"votes": 4, "witness": WITNESS}, Verdict.WARNING, "choose a node majority"),
+        ({}, Verdict.SUCCESS, "suits this cluster"),
+        ({"votes": 4}, Verdict.WARNING, "(4), so a split can end in a tie: add a witness"),
+        ({"votes": 4, "witness": WITNESS}, Verdict.WARNING, "use node majority"),
         ({"witness": {**WITNESS, "counted": False}}, Verdict.WARNING, "does not count"),
         ({"mode": "DiskOnly", "witness": WITNESS}, Verdict.WARNING, "Only the disk witness"),
-        ({"forced": True}, Verdict.FAILED, "without a quorum"),
+        ({"forced": True}, Verdict.FAILED, "without quorum"),
     ],
 )
 def test_the_quorum_is_judged_by_its_votes(

@@ -133,7 +133,7 @@ def test_an_inventory_asks_each_node_once() -> None:
     [
         ({"nodes": (NodeName("z"),)}, "unknown-node", "no node 'z'"),
         ({"include": ("Netwrok",)}, "unknown-test", "did you mean 'Network'?"),
-        ({"include": ("Storage",), "ignore": ("storage",)}, "no-tests", "No test is left"),
+        ({"include": ("Storage",), "ignore": ("storage",)}, "no-tests", "No tests are selected"),
     ],
 )
 def test_a_wrong_word_is_refused_before_anybody_is_asked(
@@ -157,7 +157,7 @@ def test_a_second_one_waits_for_the_first() -> None:
     refusal = world.ask(ValidateNodes())
 
     assert isinstance(refusal, Declined)
-    assert refusal.message == "Validation 1 is running: wait for its end, or cancel it."
+    assert refusal.message == "Validation 1 is running: wait for it to end, or cancel it."
 
 
 def test_a_cancelled_one_leaves_the_disks_and_says_what_did_not_run() -> None:
@@ -195,7 +195,7 @@ def test_the_next_leader_says_that_nobody_goes_on_with_it() -> None:
     row = newest(heir)
     assert (row["state"], row["sentence"]) == (
         "Canceled",
-        "The coordinator that led it stopped leading: validate again.",
+        "The coordinator that ran this validation lost leadership: run it again.",
     )
 
 
