@@ -52,7 +52,7 @@ REFUSALS: list[tuple[Spoil, VmName, str | None, int, str, tuple[str, ...]]] = [
     (paused, SQL, "b", 409, "node-paused", ("Node b is Paused", "resume it first")),
     (joining, SQL, "b", 409, "node-joining", ("Node b is Joining", "until it is Up")),
     (unreachable, SQL, "b", 409, "node-unreachable", ("Node b", "not connected")),
-    (small, SQL, "b", 409, "no-memory", ("63MiB", "64MiB is needed", "b")),
+    (small, SQL, "b", 409, "no-memory", ("63 MiB", "64 MiB is needed", "b")),
     (lambda s: s.attempt(), SQL, "c", 409, "vm-busy", ("attempt 1", "cancel it")),
 ]
 
@@ -111,7 +111,7 @@ def test_without_a_target_that_could_be_chosen_the_sentence_says_what_is_needed(
 
     refusal = admission.migration_target(stage.state, SQL, None)
     assert isinstance(refusal, Declined)
-    assert (refusal.code, "64MiB" in refusal.message) == ("no-memory", True)
+    assert (refusal.code, "64 MiB" in refusal.message) == ("no-memory", True)
 
 
 @given(st.lists(st.tuples(st.integers(0, 5), st.sampled_from("abcdef")), max_size=12))
@@ -143,7 +143,7 @@ def test_reservations_of_migrations_count_as_taken_memory() -> None:
 
     for node in (A, B):
         refusal = vm_checks.too_little(stage.state, node, 64 * MIB)
-        assert "36MiB" in refusal.message
+        assert "36 MiB" in refusal.message
     assert admission.check_target(stage.state, stage.row(WEB), A) is not None
 
 
