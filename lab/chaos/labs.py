@@ -144,7 +144,7 @@ async def lived(seed: int, schedule: Schedule, director: Director, ground: Groun
         schedule=schedule.with_lines(chaos.schedule).text(),
         played_s=chaos.now_s,
         trouble="; ".join(lab.failures),
-        vague="; ".join(lab.doubts),
+        inconclusive_reason="; ".join(lab.doubts),
         tally=tally,
     )
 

@@ -102,7 +102,7 @@ class Life:
 
     played_s: float = 0.0
     trouble: str = ""
-    vague: str = ""
+    inconclusive_reason: str = ""
     """Why the run is inconclusive, if it is."""
 
     tally: Tally = field(default_factory=Tally)
@@ -110,13 +110,18 @@ class Life:
 
     @property
     def is_conclusive(self) -> bool:
-        return not self.vague
+        return not self.inconclusive_reason
+
+    @property
+    def vague(self) -> str:
+        """The explanation that `SeedReport` shows for an inconclusive run."""
+        return self.inconclusive_reason
 
     @property
     def verdict(self) -> Verdict:
         if self.trouble:
             return Verdict.FAIL
-        return Verdict.INCONCLUSIVE if self.vague else Verdict.PASS
+        return Verdict.INCONCLUSIVE if self.inconclusive_reason else Verdict.PASS
 
     @property
     def settled_s(self) -> float:

@@ -50,7 +50,11 @@ def figures(lives: Sequence[Life]) -> dict[str, Any]:
             for name, values in times.items()
         },
         "broken": [{"seed": life.seed, "what": life.trouble} for life in lives if life.trouble],
-        "inconclusive": [{"seed": life.seed, "why": life.vague} for life in lives if life.vague],
+        "inconclusive": [
+            {"seed": life.seed, "why": life.inconclusive_reason}
+            for life in lives
+            if life.inconclusive_reason
+        ],
     }
 
 
