@@ -1,4 +1,4 @@
-"""`python -m coordinator`: reads its options, and says in one sentence why it cannot start."""
+"""Entry point of `python -m coordinator`: option parsing, logging and startup errors."""
 
 import argparse
 import ipaddress
@@ -33,32 +33,38 @@ class _Parser(argparse.ArgumentParser):
 
 
 def parser() -> argparse.ArgumentParser:
-    words = _Parser(
+    arg_parser = _Parser(
         prog="python -m coordinator",
-        description="Decides for one cluster: members, owners, migrations. Serves the HTTP API.",
-        epilog="Example: python -m coordinator --state-dir state --listen 127.0.0.1:3343"
-        " --api 127.0.0.1:8080. `backup --help` and `restore --help` tell of the store's backups.",
+        description="Run a cluster coordinator: manage membership, VM ownership and migrations, "
+        "and serve the HTTP API.",
+        epilog="Example: python -m coordinator --state-dir state --listen 127.0.0.1:3343 --api "
+        "127.0.0.1:8080. For store backups, see `backup --help` and `restore --help`.",
         allow_abbrev=False,
     )
-    add = words.add_argument
-    add("--state-dir", type=Path, required=True, help="folder of its own; made with mode 0700")
-    add("--name", default="lab", metavar="LAB", help="the lab's name, for people")
-    add("--leader-name", default="coordinator", help="its own name, as status shows it")
+    add = arg_parser.add_argument
+    add(
+        "--state-dir",
+        type=Path,
+        required=True,
+        help="dedicated state folder; created with mode 0700",
+    )
+    add("--name", default="lab", metavar="LAB", help="display name of the lab")
+    add("--leader-name", default="coordinator", help="this coordinator's name, as shown in status")
     add(
         "--listen",
         type=_address,
         action="append",
         required=True,
         metavar="ADDR:PORT",
-        help="where agents connect; repeat it for each network; port 0 takes a free one",
+        help="address for agent connections; repeat for each network; port 0 picks a free port",
     )
-    add("--api", type=_address, required=True, metavar="ADDR:PORT", help="where HTTP is served")
+    add("--api", type=_address, required=True, metavar="ADDR:PORT", help="address of the HTTP API")
     add(
         "--api-name",
         action="append",
         default=[],
         metavar="HOST",
-        help="a host name under which the API may be addressed, besides addresses and localhost",
+        help="host name that the API accepts in addition to IP addresses and localhost",
     )
     add(
         "--network",
@@ -66,47 +72,69 @@ def parser() -> argparse.ArgumentParser:
         action="append",
         default=[],
         metavar="NAME=JSON",
-        help='such as csv={"subnet": "10.0.3.0/24", "role": 1, "metric": 900}; roles: 0, 1, 3',
+        help='a cluster network, such as csv={"subnet": "10.0.3.0/24", "role": 1, '
+        '"metric": 900}; roles: 0, 1, 3',
     )
-    add("--delay-s", type=float, default=1.0, help="between heartbeats (SameSubnetDelay)")
-    add("--threshold", type=int, default=5, help="missed heartbeats until a route is down")
     add(
-        "--drift-rate", type=float, default=0.005, help="how far a node's clock may be off, at most"
+        "--delay-s", type=float, default=1.0, help="heartbeat interval in seconds (SameSubnetDelay)"
     )
+    add("--threshold", type=int, default=5, help="missed heartbeats before a route is down")
+    add("--drift-rate", type=float, default=0.005, help="maximum drift rate of a node's clock")
     add(
         "--store",
         choices=("sqlite", "etcd"),
         default="sqlite",
-        help="sqlite: a file, for one coordinator; etcd: for several, of which one leads",
+        help="sqlite: a local file for one coordinator; etcd: shared by several, with one leader",
     )
-    add("--etcd", action="append", default=[], metavar="URL", help="an endpoint; repeat for each")
-    add("--cluster-prefix", default="", metavar="TEXT", help="of its keys in etcd (hvlab/LAB)")
+    add("--etcd", action="append", default=[], metavar="URL", help="etcd endpoint; may be repeated")
+    add(
+        "--cluster-prefix",
+        default="",
+        metavar="TEXT",
+        help="key prefix in etcd (default: hvlab/LAB)",
+    )
     add(
         "--node-folder",
         action="append",
         default=[],
         metavar="DIR",
-        help="state folder of a node, where no witness may lie; repeat it for each",
+        help="state folder of a node, which must not contain a witness; may be repeated",
     )
     add("--log-level", choices=LEVELS, default="info")
-    add("--log-format", choices=("text", "json"), default="text", help="key=value, or JSON lines")
-    add("--ready-fd", type=_open_fd, metavar="N", help="where to write the line that it is ready")
-    return words
+    add(
+        "--log-format",
+        choices=("text", "json"),
+        default="text",
+        help="log as key=value or as JSON lines",
+    )
+    add(
+        "--ready-fd",
+        type=_open_fd,
+        metavar="N",
+        help="file descriptor to which a line is written when ready",
+    )
+    return arg_parser
 
 
 def settings(words: argparse.Namespace) -> Settings:
+    """Validate the parsed options and return the settings. Raises ValueError."""
     if not (math.isfinite(words.delay_s) and 0 < words.delay_s <= 60):
-        raise ValueError(f"--delay-s is {words.delay_s}: it is above 0 and at most 60 seconds")
+        raise ValueError(
+            f"invalid --delay-s {words.delay_s}: expected more than 0 and at most 60 seconds"
+        )
     if not 1 <= words.threshold <= 120:
-        raise ValueError(f"--threshold is {words.threshold}: it is 1 to 120")
+        raise ValueError(f"invalid --threshold {words.threshold}: expected 1 to 120")
     if not 0 <= words.drift_rate <= DRIFT_RATE_MAX:
-        raise ValueError(f"--drift-rate is {words.drift_rate}: it is 0 to {DRIFT_RATE_MAX}")
+        raise ValueError(f"invalid --drift-rate {words.drift_rate}: expected 0 to {DRIFT_RATE_MAX}")
     names = [network.name for network in words.network]
     if len(set(names)) != len(names):
-        raise ValueError("--network names a network twice: say each once")
+        raise ValueError("--network names the same network twice: list each once")
     if (words.store == "etcd") != bool(words.etcd):
-        wrong = "lacks" if words.store == "etcd" else "has no use for"
-        raise ValueError(f"--store {words.store} {wrong} --etcd URL: both, or none of them")
+        wrong = "requires" if words.store == "etcd" else "does not use"
+        raise ValueError(
+            f"--store {words.store} {wrong} --etcd URL: pass both --store etcd and --etcd, or "
+            "neither"
+        )
     if words.cluster_prefix:
         check_prefix(words.cluster_prefix)
     return Settings(
@@ -127,16 +155,20 @@ def settings(words: argparse.Namespace) -> Settings:
 
 def _address(text: str) -> tuple[str, int]:
     host, colon, port = text.rpartition(":")
-    right = "write an address and a port, like 127.0.0.1:3343"
+    right = "expected an address and a port, such as 127.0.0.1:3343"
     try:
         address = ipaddress.ip_address(host.removeprefix("[").removesuffix("]"))
     except ValueError:
-        raise argparse.ArgumentTypeError(f"{text!r} names no IP address: {right}") from None
+        raise argparse.ArgumentTypeError(f"invalid IP address in {text!r}: {right}") from None
     if not (colon and port.isascii() and port.isdigit() and int(port) <= 65535):
-        raise argparse.ArgumentTypeError(f"{text!r} names no port of 0 to 65535: {right}")
+        raise argparse.ArgumentTypeError(
+            f"invalid port in {text!r} (the range is 0 to 65535): {right}"
+        )
     mapped = address.ipv4_mapped if isinstance(address, ipaddress.IPv6Address) else None
     if (mapped or address).is_unspecified:
-        raise argparse.ArgumentTypeError(f"{text!r} is every address: name one of a network")
+        raise argparse.ArgumentTypeError(
+            f"{text!r} is a wildcard address: use the address on one network"
+        )
     return str(address), int(port)
 
 
@@ -154,10 +186,10 @@ def _network(text: str) -> Network:
                     gateway, auto = map(bool, flags)
                     return Network(NetworkName(name), subnet, role, metric, gateway, auto, vms)
     except ValueError:
-        pass  # said below: the same sentence is right for JSON and for the subnet
+        pass  # invalid JSON and an invalid subnet get the same error, below
     raise argparse.ArgumentTypeError(
-        f'{text!r} is no network: write NAME={{"subnet": "10.0.3.0/24", "role": 0, 1 or 3,'
-        ' "metric": 900}, with "gateway": true and "auto_metric": true where they are'
+        f'invalid network {text!r}: expected NAME={{"subnet": "10.0.3.0/24", "role": 0, 1 '
+        'or 3, "metric": 900}, optionally with "gateway": true and "auto_metric": true'
     )
 
 
@@ -166,7 +198,7 @@ def _open_fd(text: str) -> int:
         fd = int(text)
         os.fstat(fd)
     except (ValueError, OSError, OverflowError):
-        raise argparse.ArgumentTypeError(f"{text!r} is no open file descriptor") from None
+        raise argparse.ArgumentTypeError(f"{text!r} is not an open file descriptor") from None
     return fd
 
 

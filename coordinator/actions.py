@@ -1,6 +1,4 @@
-"""What a coordinator's core wants done. Orders; they are carried out in the order in which they
-are returned.
-"""
+"""Actions that the coordinator core returns. The driver executes them in the order returned."""
 
 from dataclasses import dataclass
 
@@ -13,7 +11,7 @@ from protocol.names import AttemptId
 
 @dataclass(frozen=True, slots=True)
 class TakeTerm:
-    """Have the store hand out a term of at least `at_least`. Ends in TermTaken or StoreFailed."""
+    """Acquire a term of at least `at_least` from the store. Yields TermTaken or StoreFailed."""
 
     work: WorkId
     at_least: int
@@ -21,7 +19,7 @@ class TakeTerm:
 
 @dataclass(frozen=True, slots=True)
 class Transact:
-    """Ends in Answered, which may be indefinite."""
+    """Run a transaction. Yields TxnCompleted, whose result may be indefinite."""
 
     work: WorkId
     txn: Txn
@@ -29,7 +27,7 @@ class Transact:
 
 @dataclass(frozen=True, slots=True)
 class ReadRows:
-    """Ends in RowsRead or StoreFailed."""
+    """Read all rows under `prefix`. Yields RowsRead or StoreFailed."""
 
     work: WorkId
     prefix: str
@@ -37,7 +35,7 @@ class ReadRows:
 
 @dataclass(frozen=True, slots=True)
 class Send:
-    """Say it to the agent at the other end of `link`; lost if the link is gone."""
+    """Send a message to the agent on `link`. It is dropped if the link has closed."""
 
     link: LinkId
     message: ToAgent
@@ -51,7 +49,7 @@ class CloseLink:
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """The answer to an operator's question."""
+    """Respond to an operator's request."""
 
     request: RequestId
     response: Response
@@ -59,9 +57,7 @@ class Answer:
 
 @dataclass(frozen=True, slots=True)
 class PublishProgress:
-    """A migration has moved on: for those who watch it. Not kept; the attempt's row is what
-    stays.
-    """
+    """Notify watchers that a migration has progressed. Only the attempt's row is persistent."""
 
     attempt: AttemptId
 

@@ -1,4 +1,4 @@
-"""What a coordinator is told when it starts."""
+"""The coordinator's startup configuration."""
 
 import hashlib
 import hmac
@@ -9,9 +9,9 @@ from protocol.names import AttemptId, ClusterId, NetworkName, Term
 
 @dataclass(frozen=True, slots=True)
 class Network:
-    """One IP subnet joined by one NIC of each node.
+    """An IP subnet to which each node attaches one NIC.
 
-    `role` is 0 (not for the cluster), 1 (for the cluster) or 3 (for the cluster and clients).
+    `role` is 0 (no cluster traffic), 1 (cluster traffic only) or 3 (cluster and client traffic).
     """
 
     name: NetworkName
@@ -20,72 +20,77 @@ class Network:
     metric: int
     gateway: bool = False
     auto_metric: bool = False
-    """The cluster gives the metric, by its rule; `metric` is only what it was at first."""
+    """Whether the cluster assigns the metric. If so, `metric` is only the initial value."""
 
     vms: str = ""
-    """The subnet in which VMs have their addresses, where that is another one."""
+    """The subnet for VM addresses, if it differs from `subnet`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CoordinatorConfig:
-    """Read once, in __main__, then handed down."""
+    """Immutable settings, built once at startup and passed down."""
 
     lab: str
-    """The lab's name, for people."""
+    """Display name of the lab."""
 
     leader: str
-    """This coordinator's own name, as status shows it."""
+    """This coordinator's name, as shown in status."""
 
     networks: tuple[Network, ...] = ()
 
     migration_order: tuple[NetworkName, ...] = ()
-    """Networks for live migration, the first to try first; empty leaves it to role and metric."""
+    """Live migration networks in order of preference. If empty, role and metric decide."""
 
     migration_exclude: tuple[NetworkName, ...] = ()
     """Networks that live migration must not use."""
 
     wall_offset_s: float = 0.0
-    """Wall-clock time minus `now`, taken once at the start, for records and events."""
+    """Wall-clock time minus `now`, sampled once at startup. Used for records and events."""
 
     secret: bytes = b"hvlab"
-    """Makes the tokens that a source shows to its target; choose it at random for every cluster."""
+    """HMAC key for migration tokens. Must be chosen at random for each cluster."""
 
     policy: str = "2008r2"
-    """How migrations of a drain decide when to stop their rounds."""
+    """Migration policy that drains use to decide when pre-copy ends."""
 
     forecasts: bool = False
-    """Have the source of every migration watch its guest while the target makes room, so that the
-    record says beside what was measured what was to be expected.
+    """Whether each migration source samples its guest while the target reserves memory, so that the
+    record has a prediction next to the measurements.
     """
 
     reserve_deadline_s: float = 120.0
-    """How long a target may take to reserve (S3) before its attempt is aborted."""
+    """Time that a target may take to reserve memory (S3) before the attempt is aborted."""
 
     local_offset_s: float = 0.0
-    """Local time of the cluster minus UTC, for what an operator says in hours of the day."""
+    """The cluster's local time minus UTC, for settings given as hours of the day."""
 
     node_folders: tuple[str, ...] = ()
-    """Folders that belong to one node each: a witness in one of them would be lost with it."""
+    """Node-local folders. A witness inside one would be lost together with that node."""
 
     drain_tries: int = 2
-    """How often a drain tries to move one VM."""
+    """Maximum migration attempts per VM during a drain."""
 
     def __post_init__(self) -> None:
         names = [network.name for network in self.networks]
         if len(set(names)) != len(names):
-            raise ValueError("two networks have the same name: give each its own")
+            raise ValueError("two networks have the same name: network names must be unique")
         unknown = {*self.migration_order, *self.migration_exclude} - set(names)
         if unknown:
             raise ValueError(f"no such networks: {', '.join(sorted(unknown))}")
         if not self.secret:
-            raise ValueError("the secret is empty: tokens made from it could be guessed")
+            raise ValueError(
+                "the secret is empty: migration tokens derived from it would be guessable"
+            )
 
     def token(self, cluster: ClusterId, attempt: AttemptId) -> str:
-        """What the source of `attempt` shows to the target, the same for every leader."""
+        """Return the token with which a migration source authenticates to the target.
+
+        Every leader derives the same token for an attempt.
+        """
         words = f"attempt {cluster} {attempt}".encode()
         return hmac.new(self.secret, words, hashlib.sha256).hexdigest()
 
     def cluster_id(self, name: str, term: Term) -> ClusterId:
-        """An id of its own: terms are used once in a store, secrets once in a lab."""
+        """Derive a unique cluster id: terms are unique per store and secrets are unique per lab."""
         words = f"cluster {name} {term}".encode()
         return ClusterId(hmac.new(self.secret, words, hashlib.sha256).hexdigest()[:16])

@@ -1,4 +1,8 @@
-"""The coordinator's whole mind behind one door: events and the time go in, actions come out."""
+"""The coordinator's state machine.
+
+`CoordinatorCore.handle(event, now)` updates the state and returns the actions to execute. It
+performs no I/O.
+"""
 
 from collections.abc import Sequence
 from typing import assert_never
@@ -58,7 +62,10 @@ from protocol.names import Term
 
 
 class CoordinatorCore:
-    """Feed it events, carry out the actions in their order, give it a Tick when `wake_at` comes."""
+    """Routes events to the coordinator's components and collects their actions.
+
+    The caller executes the returned actions in order and delivers a Tick at `wake_at()`.
+    """
 
     def __init__(self, config: CoordinatorConfig, now: float) -> None:
         self._context = CoreContext(CoreState(config, now))
@@ -82,18 +89,18 @@ class CoordinatorCore:
         self._ping_seq = 0
         self._resigned: entries.LogEntry | None = None
         self._store_heard_at = now
-        """When the store last confirmed that this coordinator's term stands."""
+        """When the store last confirmed that this coordinator's term is current."""
 
-    # ---- the door
+    # ---- Entry points
 
     def begin(self, now: float) -> tuple[Action, ...]:
-        """Start on the way to lead. Comes first, once."""
+        """Start acquiring leadership. Call once, before `handle`."""
         self._context.state.now = now
         self._leading.take_term(self._context, at_least=1)
         return self._taken()
 
     def handle(self, event: Event, now: float) -> tuple[Action, ...]:
-        """Everything that changes this coordinator goes through here."""
+        """Apply one event and return the actions to execute."""
         state = self._context.state
         state.now = max(now, state.now)
         match event:
@@ -122,7 +129,7 @@ class CoordinatorCore:
         return self._taken()
 
     def wake_at(self) -> float:
-        """When it wants the next Tick; infinity if never."""
+        """Return the time of the next required Tick, or infinity if none is needed."""
         if not self._leading.leads:
             repeat_at = (
                 self._context.writer.wake_at() if self._revival.is_importing else float("inf")
@@ -131,7 +138,7 @@ class CoordinatorCore:
         return min(self._ping_at, self._context.writer.wake_at())
 
     def picture(self) -> Picture:
-        """What there is to see now; later events do not change it."""
+        """Return a status snapshot that later events do not modify."""
         return picture_of(self._context.state, self._leading.phase, self._conductor.attempts)
 
     @property
@@ -144,7 +151,7 @@ class CoordinatorCore:
 
     @property
     def deposed(self) -> bool:
-        """Another coordinator leads; this one is of no more use."""
+        """Whether another coordinator has taken over. A deposed core never leads again."""
         return self._leading.phase is Phase.DEPOSED
 
     @property
@@ -152,17 +159,17 @@ class CoordinatorCore:
         return self._context.state.term
 
     def _taken(self) -> tuple[Action, ...]:
-        """All that is to be done now; what goes to the store goes with it."""
+        """Reconcile membership, start the next transaction and return all pending actions."""
         if self._leading.leads and self._context.look:
             self._look()
         self._write()
         return self._context.taken()
 
-    # ---- the store
+    # ---- Store
 
     @property
     def _may_write(self) -> bool:
-        """Who does not lead writes nothing but a database that it puts back."""
+        """Only a leader may write, except for the transactions of a database restore."""
         return self._leading.leads or self._revival.is_importing
 
     def _write(self) -> None:
@@ -195,10 +202,11 @@ class CoordinatorCore:
                     self._aftermath.written(plan, write_set)
                     self._storage.written(plan, write_set)
                     if self._revival.is_done(plan) or isinstance(plan, removing.RemoveAll):
-                        self._resign(None, int(state.term) + 1)  # and lead by what it has now
+                        self._resign(None, int(state.term) + 1)  # lead again from the new rows
                         return
                     if isinstance(plan, Form | Configure):
-                        # Planned with no cluster's clocks: a short lease may end before.
+                        # The next ping was scheduled with the default timing, and a short lease
+                        # could expire before it.
                         self._ping_at = min(self._ping_at, state.now + state.cache.timing.delay_s)
                 case Dropped(plan, why):
                     self._aftermath.dropped(plan, why)
@@ -211,7 +219,7 @@ class CoordinatorCore:
                     self._depose()
                     return
 
-    # ---- leading
+    # ---- Leadership
 
     def _gather(self) -> None:
         if self._leading.may_look and self._revival.holds_back(self._leading.force is not None):
@@ -239,20 +247,23 @@ class CoordinatorCore:
         context.look = True
 
     def _resign(self, why: entries.LogEntry | None, at_least: int) -> None:
-        """Decide nothing more; agents say Hello anew before anything is decided again."""
+        """Stop leading and close all links. Agents must reconnect before leadership resumes."""
         self._resigned = why
-        self._let_go("the coordinator resigned: say Hello anew")
+        self._let_go("the coordinator resigned; reconnect")
         self._leading.check_term(self._context, at_least)
 
     def _depose(self) -> None:
-        self._let_go("another coordinator leads")
+        self._let_go("another coordinator is the leader")
 
     def _let_go(self, reason: str) -> None:
         context = self._context
         for plan, begun in context.writer.clear():
             request = plan.request
             if begun:
-                message = "The coordinator stopped leading meanwhile: look before you ask again."
+                message = (
+                    "The coordinator lost leadership during the request, which may have taken "
+                    "effect: check before you retry."
+                )
                 context.answer(request, Unknown(message))
             else:
                 context.answer(request, self._not_now())
@@ -309,7 +320,7 @@ class CoordinatorCore:
             look()
 
     def _look(self) -> None:
-        """Whether the membership is to change, or a change has come to hold."""
+        """Queue a plan to commit the pending view, propose a new one or adjust the votes."""
         context = self._context
         context.look = False
         row = context.state.cache.view
@@ -322,11 +333,11 @@ class CoordinatorCore:
         elif (plan := force.revote(context.state)) is not None:
             context.writer.put(plan)
 
-    # ---- agents
+    # ---- Agents
 
     def _said(self, link: LinkId, message: FromAgent) -> None:
         if self._leading.phase is Phase.DEPOSED:
-            return self._context.hang_up(link, "another coordinator leads")
+            return self._context.hang_up(link, "another coordinator is the leader")
         if isinstance(message, Hello):
             return self._hello(link, message)
         agent = self._context.state.agents.on(link)
@@ -346,7 +357,7 @@ class CoordinatorCore:
             or not self._leading.leads
             or message.cluster != self._context.cluster
         ):
-            return  # it is told again, or asked again, once this coordinator leads
+            return  # the message is resent, or requested again, once this coordinator leads
         if isinstance(message, Pong):
             self._pong(agent, message)
         elif isinstance(message, CopyKept):
@@ -365,7 +376,9 @@ class CoordinatorCore:
             self._gather()
 
     def _resign_if_stale(self, agent: Agent) -> None:
-        """On a store that is older than what a node knows, all nodes are to be heard first."""
+        """Resign if the agent shows that the store is stale and some nodes have not reported
+        yet.
+        """
         state = self._context.state
         if not staleness.knows_more(state, agent):
             return
@@ -392,12 +405,13 @@ class CoordinatorCore:
             return self._reception.turn_away(link, hello, reason)
         replaced = state.agents.greet(link, hello, state.now)
         if replaced is not None:
-            context.out.append(CloseLink(replaced, f"{hello.node} has said Hello on another link"))
+            context.out.append(CloseLink(replaced, f"{hello.node} reconnected on another link"))
         context.look = True
         if not self._leading.leads:
             return self._gather()
         if hello_checks.belongs(state, hello) and hello.highest_term > state.term:
-            # The store will say whether another leads, or has forgotten (a restored backup).
+            # The term check shows whether another coordinator leads or the store was restored from
+            # a backup.
             self._resign(None, int(hello.highest_term) + 1)
             return
         agent = state.agents.on(link)

@@ -1,4 +1,4 @@
-"""Turns what operators ask into plans."""
+"""Maps operator requests to plans."""
 
 from dataclasses import dataclass
 
@@ -91,7 +91,7 @@ CANCELLED = "an operator cancelled it"
 
 
 def plan_for(request: RequestId, body: Request) -> Plan:
-    """The one transaction that does what is asked, or says why not."""
+    """Return the plan that carries out or declines the request in one transaction."""
     match body:
         case FormCluster():
             return Form(request, body)
@@ -151,7 +151,7 @@ def plan_for(request: RequestId, body: Request) -> Plan:
 
 
 def _of_vm(request: RequestId, body: Request) -> Plan | None:
-    """What becomes of one VM, but for migrations; None for what is about something else."""
+    """Return the plan for a VM lifecycle request, or None for any other request."""
     match body:
         case CreateVm():
             return Create(request, body)
@@ -178,11 +178,11 @@ class NotYet(RequestPlan):
     request: RequestId
 
     def prepare(self, core_state: CoreState) -> Declined:
-        return Declined(501, "not-yet", "This version cannot do that yet.")
+        return Declined(501, "not-yet", "This version does not support that request.")
 
 
 def _of_storage(request: RequestId, body: Request) -> Plan | None:
-    """The one transaction that does what is asked; None for what is none of storage."""
+    """Return the plan for a storage request, or None for any other request."""
     match body:
         case AddClusterDisk(disk):
             return AddDisk(request, disk)

@@ -1,4 +1,4 @@
-"""What can happen to a coordinator. Facts, in the past tense."""
+"""Events that the coordinator core handles."""
 
 from dataclasses import dataclass
 from typing import NewType
@@ -9,23 +9,23 @@ from coordinator.store.interface import Result, Row
 from protocol.messages import FromAgent
 
 LinkId = NewType("LinkId", int)
-"""One connection of one agent, never used twice in the life of a coordinator."""
+"""Identifies one agent connection. Never reused within a coordinator process."""
 
 RequestId = NewType("RequestId", int)
-"""One question of an operator."""
+"""Identifies one operator request."""
 
 WorkId = NewType("WorkId", int)
-"""One piece of work that the core gave to the store."""
+"""Correlates a store operation with its result."""
 
 
 @dataclass(frozen=True, slots=True)
 class Tick:
-    """Time has passed."""
+    """A timer fired."""
 
 
 @dataclass(frozen=True, slots=True)
 class LinkClosed:
-    """The connection is gone; what was said last may or may not have arrived."""
+    """An agent connection closed. The last messages sent may or may not have arrived."""
 
     link: LinkId
     reason: str
@@ -33,7 +33,7 @@ class LinkClosed:
 
 @dataclass(frozen=True, slots=True)
 class Said:
-    """The agent at the other end of `link` said `message`."""
+    """The agent on `link` sent `message`."""
 
     link: LinkId
     message: FromAgent
@@ -41,7 +41,7 @@ class Said:
 
 @dataclass(frozen=True, slots=True)
 class TermTaken:
-    """The store handed out `term`; no older one can write any more."""
+    """The store granted `term`. Writes under older terms are now rejected."""
 
     work: WorkId
     term: int
@@ -49,7 +49,7 @@ class TermTaken:
 
 @dataclass(frozen=True, slots=True)
 class Answered:
-    """What became of a transaction."""
+    """The result of a transaction."""
 
     work: WorkId
     result: Result
@@ -65,7 +65,7 @@ class RowsRead:
 
 @dataclass(frozen=True, slots=True)
 class StoreFailed:
-    """A read or a term could not be had; nothing was changed by it."""
+    """A read or a term acquisition failed."""
 
     work: WorkId
     reason: str
@@ -73,7 +73,7 @@ class StoreFailed:
 
 @dataclass(frozen=True, slots=True)
 class Asked:
-    """An operator asks. The answer is an `Answer` action with the same id."""
+    """An operator's request. The core responds with an `Answer` action with the same id."""
 
     request: RequestId
     body: Request
@@ -81,7 +81,7 @@ class Asked:
 
 @dataclass(frozen=True, slots=True)
 class Met:
-    """What other clusters of this coordinator have, as of now."""
+    """An update of the resources held by this coordinator's other clusters."""
 
     neighbours: Neighbours
 

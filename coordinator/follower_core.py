@@ -1,7 +1,7 @@
-"""What a coordinator that does not lead knows and says: the rows, and who leads.
+"""The state of a coordinator that is not the leader: mirrored rows and the leader's identity.
 
-It mirrors the store's rows and makes the same picture of them as a leader. What only agents could
-tell it takes from the view that holds: its members are up, and their guests do what rows say.
+A follower builds the same status snapshot as a leader. It has no agent reports, so it assumes that
+the members of the committed view are up and that their VMs match the rows.
 """
 
 from dataclasses import replace
@@ -22,7 +22,7 @@ MIRRORED = (TERM_KEY, *PREFIXES)
 
 
 class Following:
-    """Feed it rows and who holds the election; ask it for a picture, or for a refusal."""
+    """Tracks rows and the election holder; produces status snapshots and redirects."""
 
     def __init__(self, config: CoordinatorConfig) -> None:
         self._config = config
@@ -33,13 +33,13 @@ class Following:
         self._holder: Rival | None = None
 
     def begin(self, rows: tuple[Row, ...]) -> None:
-        """These are all rows; what was known before is forgotten."""
+        """Replace the mirror with a complete set of rows."""
         self._cache, self._revisions = StoreCache(), {}
         for row in rows:
             self.learn(row)
 
     def learn(self, row: Row) -> None:
-        """A row as it is now; one that is older than what is known is not looked at."""
+        """Apply one row, unless a newer revision of it is already known."""
         if row.revision < self._revisions.get(row.key, 0):
             return
         self._revisions[row.key] = row.revision
@@ -54,31 +54,37 @@ class Following:
 
     @property
     def leader(self) -> Rival | None:
-        """Who holds the election and has taken a term; what one of both alone says may be old."""
+        """The coordinator that both holds the election and took the current term, if any.
+
+        Either fact alone may be stale.
+        """
         holder = self._holder
         return holder if holder is not None and holder.name == self._leader_of_term else None
 
     def waiting(self) -> str:
-        """Why nothing is decided here, and who is to be asked instead."""
+        """Return a message that explains why this coordinator declines, and where the leader is."""
         leader = self.leader
         if leader is None:
             return (
-                f"{self._config.leader} follows and no coordinator leads at this moment: ask again"
-                " in a few seconds."
+                f"{self._config.leader} is a follower and there is currently no leader: retry in "
+                "a few seconds."
             )
         where = f" at {leader.api}" if leader.api else ""
-        return f"{self._config.leader} follows: {leader.name} leads, ask it{where}."
+        return (
+            f"{self._config.leader} is a follower: send the request to the leader, "
+            f"{leader.name}{where}."
+        )
 
     def refusal(self) -> Declined:
-        """The answer to whoever wants something changed."""
+        """Return the response to any request that would change the cluster."""
         if self.leader is None:
             return Declined(503, "no-leader", self.waiting())
         return Declined(421, "not-leader", self.waiting())
 
     def turned_away(self) -> str:
-        """What an agent hears, before it goes on to the next coordinator."""
+        """Return the rejection reason for an agent, which then tries the next coordinator."""
         leader = self.leader
-        return "Nobody leads here yet." if leader is None else f"{leader.name} leads."
+        return "There is no leader yet." if leader is None else f"The leader is {leader.name}."
 
     def picture(self, now: float) -> Picture:
         state = CoreState(self._config, now, self._cache, term=self._term)
@@ -100,7 +106,7 @@ class Following:
 
 
 def _as_heard(state: CoreState, view: View) -> None:
-    """Let each member of `view` be heard, with all that its rows say of it."""
+    """Synthesize a connected, healthy agent for each member of `view` from the rows."""
     for number, member in enumerate(view.members):
         vms = state.cache.vms.values()
         row = state.cache.nodes.get(member.node)
@@ -117,7 +123,7 @@ def _as_heard(state: CoreState, view: View) -> None:
         )
         state.agents.greet(LinkId(number), hello, state.now)
         agent = state.agents.at(member.node)
-        assert agent is not None, "it has just been greeted"
+        assert agent is not None, "the agent was just registered"
         agent.welcomed = agent.ponged = True
         agent.acked = view.number
         agent.online = {vm.name: vm.epoch for vm in vms if vm.owner == member.node}

@@ -1,4 +1,4 @@
-"""What follows once a plan is in the store, or will never be: who is told, and what comes next."""
+"""Post-commit hooks: the responses, messages and follow-ups after a plan commits or is dropped."""
 
 from coordinator.actions import PublishProgress
 from coordinator.connectivity.agents import Agent
@@ -32,11 +32,13 @@ from protocol.messages import Evicted, InstallationChanged, Measured, ProposeVie
 from protocol.names import AttemptId, Decision, NodeName, ViewNumber, VmName
 
 NodeAnswer = Measured | InstallationChanged
-"""What any node says that is connected, a member or not."""
+"""Replies that any connected node may send, whether or not it is a member."""
 
 
 class Aftermath:
-    """Nobody is told of anything before it is written; this is where they are told."""
+    """Announces decisions to operators and agents, which never happens before they are
+    committed.
+    """
 
     def __init__(
         self, context: CoreContext, tending: Tending, conductor: Conductor, draining: Draining
@@ -49,7 +51,7 @@ class Aftermath:
         self.validations = running.Validations(context)
         self.installations = Installations(context)
         self._until_held: list[tuple[RequestId, dict[str, object]]] = []
-        """Who asked for a membership that is written but does not hold yet."""
+        """Responses that are deferred until the newest view is committed."""
 
     def written(self, plan: Plan, write_set: WriteSet) -> None:
         request = plan.request
@@ -89,7 +91,7 @@ class Aftermath:
                 self._released(vm)
             case FailOnPurpose(_, resource):
                 if (named := resource_named(self._context.state, resource)) is not None:
-                    self._tending.fail(named[0].name, named[1], "an operator made it fail")
+                    self._tending.fail(named[0].name, named[1], "an operator injected a failure")
             case Open():
                 self._attempt_asked(plan, write_set)
             case Begin(attempt):
@@ -112,7 +114,7 @@ class Aftermath:
                     self._propose_to_all()
 
     def _nodes_asked(self, plan: Install | running.Begin | running.Cancel | running.Keep) -> None:
-        """What nodes are asked for themselves, members or not."""
+        """Follow up on plans that address nodes directly, whether or not they are members."""
         match plan:
             case Install():
                 self.installations.begin(plan)
@@ -138,12 +140,12 @@ class Aftermath:
             self.installations.told(agent, message)
 
     def tick(self) -> None:
-        """Whoever does not answer is not waited for."""
+        """Time out nodes that have not replied."""
         self.validations.tick()
         self.installations.tick()
 
     def dropped(self, plan: Plan, why: Declined | None) -> None:
-        """Nothing was written: a refusal is told to who asked; what decides an attempt goes on."""
+        """Handle a plan that wrote nothing: send its refusal, and let its migration proceed."""
         if why is not None:
             self._context.answer(plan.request, why)
         match plan:
@@ -155,16 +157,18 @@ class Aftermath:
                 pass
 
     def give_up_waiting(self) -> None:
-        """It is written, but whether it will hold is not this leader's to say."""
+        """Answer waiting requests after a loss of leadership, when their outcome is unknown."""
         self._conductor.estimates.give_up()
         self.validations.give_up()
         self.installations.give_up()
         for request, _ in self._until_held:
-            message = "It is written, but the coordinator stopped leading before it took effect."
+            message = (
+                "The change was stored, but the coordinator lost leadership before it took effect."
+            )
             self._context.answer(request, Unknown(message))
         self._until_held.clear()
 
-    # ---- membership
+    # ---- Membership
 
     def _membership_asked(self, plan: Form | Join) -> None:
         state = self._context.state
@@ -173,7 +177,7 @@ class Aftermath:
         names: tuple[NodeName, ...]
         if isinstance(plan, Form):
             names, body = plan.body.nodes, {"cluster": plan.body.name, CLUSTER + "_id": cluster.id}
-            state.led_at = state.now  # from now on a quorum has to answer
+            state.led_at = state.now  # the quorum timeout starts now
         else:
             names, body = (plan.node,), {"node": plan.node}
         self._until_held.append((plan.request, dict(body)))
@@ -185,7 +189,7 @@ class Aftermath:
         self._propose_to_all()
 
     def _evicted(self, node: NodeName) -> None:
-        """One that cannot be told now is told when it says Hello again."""
+        """Notify an evicted node. If it is disconnected, it is notified on its next Hello."""
         state, agent = self._context.state, self._context.state.agents.at(node)
         if agent is not None and agent.welcomed:
             evicted = Evicted(self._context.cluster, state.term, agent.incarnation)
@@ -200,7 +204,10 @@ class Aftermath:
             self._removed()
 
     def _removed(self) -> None:
-        """All nodes are free. No life of theirs to come knows a number of the old cluster."""
+        """Release all nodes of a removed cluster.
+
+        Their next incarnations know none of its view or vote numbers, so the counters restart.
+        """
         state = self._context.state
         gone = last_removed(state).id
         for agent in state.agents:
@@ -209,11 +216,11 @@ class Aftermath:
         state.highest_view, state.highest_index = ViewNumber(0), 0
 
     def _clocks_set(self, new_pace: bool) -> None:
-        """All agents are told the clocks that count now.
+        """Send the new timing to all agents.
 
-        Until the last has taken a new pace some beat at the old one, and those who count by the new
-        one may take them for dead; so for as long no view is proposed, and a quorum has to answer
-        only from now on.
+        Until all have adopted a new heartbeat rate, faster nodes may consider slower ones dead. A
+        rate change therefore starts a quiet period without new views and restarts the quorum
+        timeout.
         """
         state = self._context.state
         cluster = state.cache.cluster
@@ -228,14 +235,17 @@ class Aftermath:
                 self._context.send(agent, welcome)
 
     def _forced(self) -> None:
-        """Promises to those who are out now may last as long; who is in has to answer from now."""
+        """Propose a forced view and restart the quorum timeout.
+
+        The quiet period lets lease grants to the excluded nodes expire.
+        """
         state = self._context.state
         state.led_at = state.now
         state.calm_until = state.now + state.cache.calm_s
         self._propose_to_all()
 
     def propose_to(self, agent: Agent) -> None:
-        """Show it the newest view if it is a member, or has been one and is out."""
+        """Send the newest view to an agent that is a member or has been removed."""
         row = self._context.state.cache.view
         if row is None:
             return
@@ -268,12 +278,12 @@ class Aftermath:
             self._context.answer(request, Accepted(dict(body)))
         self._until_held.clear()
         for agent in state.agents:
-            agent.no_lease_since = None  # the lease begins anew with the view
+            agent.no_lease_since = None  # the lease restarts with the view
         self._conductor.look_for_ends()
         self._tending.all()
         self._context.look = True
 
-    # ---- VMs and attempts
+    # ---- VMs and migration attempts
 
     def _owner_of(self, vm: VmName) -> dict[str, object]:
         row = self._context.state.cache.vms[vm]
@@ -300,7 +310,7 @@ class Aftermath:
         self._context.answer(plan.request, Accepted({"attempt": row.id}))
         self._conductor.opened(row)
         if plan.request is None:
-            self._draining.tick()  # where a node has more than one place
+            self._draining.tick()  # the node may have more than one migration slot
 
     def _has_begun(self, attempt: AttemptId) -> None:
         row = self._context.state.cache.attempts[attempt]

@@ -1,4 +1,7 @@
-"""Checks that requests of several subjects share: unknown names, busy VMs and nodes, rates."""
+"""Precondition checks shared by several kinds of request.
+
+Each `check_*` function returns a refusal, or None if the request may proceed.
+"""
 
 from coordinator.requests import Declined
 from coordinator.store.rows import AttemptRow, VmRow
@@ -10,72 +13,77 @@ from protocol.suggestions import unknown
 
 
 def unknown_vm(state: CoreState, vm: VmName) -> Declined:
-    return Declined(404, "unknown-vm", unknown("VM", vm, state.cache.vms, "name one that exists"))
+    return Declined(404, "unknown-vm", unknown("VM", vm, state.cache.vms, "specify an existing VM"))
 
 
 def unknown_node(state: CoreState, node: NodeName) -> Declined:
-    message = unknown("node", node, state.cache.nodes, "name one that the cluster has")
+    message = unknown("node", node, state.cache.nodes, "specify a node of this cluster")
     return Declined(404, "unknown-node", message)
 
 
 def taking_part(state: CoreState, node: NodeName) -> list[AttemptRow]:
-    """The migrations that `node` takes part in, on either side."""
+    """Return the unclosed migrations with `node` as source or target."""
     unclosed = state.cache.unclosed.values()
     return [attempt for attempt in unclosed if node in (attempt.source, attempt.target)]
 
 
 def check_at_rest(vm: VmRow) -> Declined | None:
-    """Why `vm` can be neither moved nor stopped nor deleted: an attempt decides about it, or it is
-    being copied.
-    """
+    """Decline to move, stop or delete a VM during a migration, export or import."""
     if refusal := check_not_copied(vm):
         return refusal
     if vm.attempt is None:
         return None
-    message = f"VM {vm.name} is in migration attempt {vm.attempt}: cancel it or wait for its end."
+    message = (
+        f"VM {vm.name} is in migration attempt {vm.attempt}: cancel it or wait for it to finish."
+    )
     return Declined(409, "vm-busy", message)
 
 
 def check_not_copied(vm: VmRow) -> Declined | None:
-    """Why `vm` must stay as it is: its files are on their way out of the cluster, or in."""
+    """Decline to change a VM during an export or import."""
     if vm.transfer is None or not vm.transfer.is_open:
         return None
     how = "imported from" if vm.transfer.inwards else "exported to"
-    message = f"VM {vm.name} is being {how} {vm.transfer.folder}: cancel that or wait for its end."
+    message = (
+        f"VM {vm.name} is being {how} {vm.transfer.folder}: cancel the operation or wait for it "
+        "to finish."
+    )
     return Declined(409, "vm-busy", message)
 
 
 def check_files_rest(vm: VmRow) -> Declined | None:
-    """Why `vm` can be moved neither itself nor its files: they are on their way already."""
+    """Decline to move a VM or its files during a storage migration."""
     if vm.move is None or not vm.storage_moves:
         return None
     message = (
-        f"The files of VM {vm.name} are being moved to {vm.move.volume}: cancel that or wait for"
-        " its end."
+        f"The files of VM {vm.name} are being moved to {vm.move.volume}: cancel the move or wait "
+        "for it to finish."
     )
     return Declined(409, "vm-storage-moving", message)
 
 
 def source_away(vm: VmRow) -> Declined:
-    message = f"Node {vm.owner}, where VM {vm.name} runs, is not connected: wait until it is."
+    message = (
+        f"Node {vm.owner}, which runs VM {vm.name}, is not connected: wait for it to reconnect."
+    )
     return Declined(409, "source-unreachable", message)
 
 
 def check_idle(state: CoreState, node: NodeName) -> Declined | None:
-    """Why `node` cannot leave: it takes part in a migration."""
+    """Decline to take a node out of the cluster while it is part of a migration."""
     attempts = taking_part(state, node)
     if not attempts:
         return None
     attempt = attempts[0]
     message = (
-        f"Node {node} takes part in migration attempt {attempt.id} of VM {attempt.vm}: wait for"
-        " its end."
+        f"Node {node} is part of migration attempt {attempt.id} of VM {attempt.vm}: wait for it "
+        "to finish."
     )
     return Declined(409, "node-busy", message)
 
 
 def check_rate(rate_bytes_per_s: int) -> Declined | None:
-    """Why nothing can be limited to this."""
+    """Validate a migration rate limit."""
     try:
         MigrationOptions(rate_bytes_per_s=rate_bytes_per_s).refuse()
     except Refused as exc:

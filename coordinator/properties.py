@@ -1,6 +1,7 @@
-"""The cluster's common properties: one table, by the names of the field, and how they are set.
+"""Cluster common properties, under their Windows names, and the plan that sets them.
 
-Only what an operator sets is held to a range: a lab may be formed with clocks far outside of it.
+Ranges apply only to values that an operator sets. A cluster may be formed with timing far outside
+them.
 """
 
 from dataclasses import dataclass, replace
@@ -24,7 +25,7 @@ Value = int | str
 
 @dataclass(frozen=True, slots=True)
 class Property:
-    """One property. `least` and `most` are of a number; for words they bound the length."""
+    """A property definition. `least` and `most` bound a number's value or a string's length."""
 
     name: str
     default: Value
@@ -35,7 +36,7 @@ class Property:
     writable: bool = True
     personality: Personality = Personality.R2008
     words: tuple[str, ...] = ()
-    """What a text may be; empty: anything that can be printed."""
+    """Allowed values of a string property. If empty, any printable string is allowed."""
 
     @property
     def is_text(self) -> bool:
@@ -52,19 +53,24 @@ def _fixed(name: str, default: Value, meaning: str) -> Property:
 
 
 _TABLE = (
-    Property("Name", "", 1, 64, "", "what people call the cluster"),
-    Property("Description", "", 0, 1024, "", "for people; it changes nothing"),
-    Property("SameSubnetDelay", 1000, 250, 2000, "ms", "between two heartbeats on one route"),
-    Property("SameSubnetThreshold", 5, 3, 120, "", "missed heartbeats that take a route down"),
-    Property("CrossSubnetDelay", 1000, 250, 4000, "ms", "kept; a network here is one subnet"),
-    Property("CrossSubnetThreshold", 5, 3, 120, "", "kept; a network here is one subnet"),
-    Property("QuorumArbitrationTimeMax", 20, 1, 3600, "s", "how long a node tries for the witness"),
-    Property("QuorumGraceTime", 30, 0, 3600, "s", "how long guests without quorum stay paused"),
+    Property("Name", "", 1, 64, "", "name of the cluster"),
+    Property("Description", "", 0, 1024, "", "free text; has no effect"),
+    Property("SameSubnetDelay", 1000, 250, 2000, "ms", "heartbeat interval on each route"),
+    Property("SameSubnetThreshold", 5, 3, 120, "", "missed heartbeats before a route is down"),
+    Property("CrossSubnetDelay", 1000, 250, 4000, "ms", "no effect: each network is one subnet"),
+    Property("CrossSubnetThreshold", 5, 3, 120, "", "no effect: each network is one subnet"),
+    Property("QuorumArbitrationTimeMax", 20, 1, 3600, "s", "time limit for witness arbitration"),
+    Property("QuorumGraceTime", 30, 0, 3600, "s", "how long guests stay paused without quorum"),
     Property(
-        "ClusSvcRegroupOpeningTimeout", 5, 0, 3600, "s", "a regroup waits so long for reports"
+        "ClusSvcRegroupOpeningTimeout", 5, 0, 3600, "s", "how long a regroup waits for reports"
     ),
     Property(
-        "ClusSvcRegroupPruningTimeout", 5, 0, 3600, "s", "and then so long for links to come back"
+        "ClusSvcRegroupPruningTimeout",
+        5,
+        0,
+        3600,
+        "s",
+        "how long a regroup then waits for links to recover",
     ),
     Property(
         "ClusSvcRegroupStageTimeout",
@@ -72,14 +78,21 @@ _TABLE = (
         0,
         3600,
         "s",
-        "kept; who is silent is known by the heartbeats",
+        "no effect: heartbeats detect silent nodes",
     ),
-    Property("AddEvictDelay", 60, 0, 600, "s", "an evicted node may not be added before"),
-    Property("ClusterGroupWaitDelay", 30, 0, 3600, "s", "groups wait for a preferred owner"),
-    Property("RequestReplyTimeout", 60, 1, 3600, "s", "how long an operator's request may take"),
-    Property("ShutdownTimeoutInMinutes", 20, 0, 1440, "min", "how long guests may take to stop"),
+    Property("AddEvictDelay", 60, 0, 600, "s", "delay before an evicted node can be added again"),
     Property(
-        "EnableSharedVolumes", "Disabled", 1, 8, "", "Enabled: once, for all nodes, and for good"
+        "ClusterGroupWaitDelay", 30, 0, 3600, "s", "how long groups wait for a preferred owner"
+    ),
+    Property("RequestReplyTimeout", 60, 1, 3600, "s", "timeout for operator requests"),
+    Property("ShutdownTimeoutInMinutes", 20, 0, 1440, "min", "time allowed for guests to stop"),
+    Property(
+        "EnableSharedVolumes",
+        "Disabled",
+        1,
+        8,
+        "",
+        "Enabled applies to all nodes and cannot be undone",
     ),
     Property(
         "SharedVolumesRoot",
@@ -87,18 +100,18 @@ _TABLE = (
         1,
         VOLUME_CHARS_MAX,
         "",
-        "where nodes have the volumes",
+        "folder in which nodes mount shared volumes",
     ),
-    _fixed("FixQuorum", 0, "1 while the cluster runs by force"),
-    _fixed("PreventQuorum", 0, "a node's own: whether it may only join"),
-    _fixed("BackupInProgress", 0, "1 while the store is copied"),
+    _fixed("FixQuorum", 0, "1 while quorum is forced"),
+    _fixed("PreventQuorum", 0, "per node: whether it may only join a running cluster"),
+    _fixed("BackupInProgress", 0, "1 while the store is being backed up"),
     Property(
         "DynamicQuorum",
         1,
         0,
         1,
         "",
-        "whether votes follow who is there",
+        "whether votes are adjusted as nodes join and leave",
         personality=Personality.V2012,
     ),
     Property(
@@ -107,18 +120,18 @@ _TABLE = (
         0,
         1024,
         "",
-        "the node that loses its vote first on an even split; 0 for the highest id",
+        "node that loses its vote first in an even split; 0 for the highest id",
         personality=Personality.R2012,
     ),
-    Property("MigrationStreams", 1, 1, STREAMS_MAX, "", "connections that carry pages"),
-    _one_of("MigrationCompression", tuple(kind.value for kind in Compress), "pages are packed"),
+    Property("MigrationStreams", 1, 1, STREAMS_MAX, "", "parallel connections for memory pages"),
+    _one_of("MigrationCompression", tuple(kind.value for kind in Compress), "page compression"),
     Property(
         "MigrationCompressionLevel",
         1,
         ZSTD_LEVELS[0],
         ZSTD_LEVELS[-1],
         "",
-        "of zstd, where pages are packed",
+        "zstd compression level",
     ),
     Property(
         "MigrationDeltaCache",
@@ -126,26 +139,28 @@ _TABLE = (
         0,
         DELTA_BYTES_MAX >> 20,
         "MiB",
-        "to remember what was sent, for differences; 0 for none",
+        "cache size for delta encoding of re-sent pages; 0 disables it",
     ),
-    Property("MigrationKeptPages", 0, 0, 1, "", "1: what the target still has is not sent"),
-    Property("MigrationEncryption", 0, 0, 1, "", "1: pages are encrypted on their way"),
-    Property("MigrationRate", 0, 0, 100_000, "MB/s", "of one migration; 0 for no limit"),
-    Property("MigrationDowntime", 0, 0, 3_600_000, "ms", "the pause to aim at; 0: the node's own"),
+    Property("MigrationKeptPages", 0, 0, 1, "", "1: skip pages that the target still has cached"),
+    Property("MigrationEncryption", 0, 0, 1, "", "1: encrypt pages in transit"),
+    Property("MigrationRate", 0, 0, 100_000, "MB/s", "rate limit per migration; 0 for no limit"),
+    Property(
+        "MigrationDowntime", 0, 0, 3_600_000, "ms", "target downtime; 0 uses the node's default"
+    ),
     Property(
         "MigrationsPerNode",
         1,
         1,
         16,
         "",
-        "how many a node takes part in at once",
+        "concurrent migrations per node",
         personality=Personality.V2012,
     ),
 )
 
 PACE = frozenset({"samesubnetdelay", "samesubnetthreshold"})
 PATIENCE = frozenset({"quorumarbitrationtimemax", "quorumgracetime"})
-"""What agents are told of with the clocks, in small letters."""
+"""Lower-case names of the timeouts that agents receive with the heartbeat settings."""
 
 OF_VOLUMES = ("EnableSharedVolumes", "SharedVolumesRoot")
 
@@ -153,7 +168,7 @@ PROPERTIES = {entry.name: entry for entry in _TABLE}
 
 
 def value(cache: StoreCache, name: str) -> Value:
-    """What a property is now: what was set, else its default."""
+    """Return the current value of a property, or its default if it was never set."""
     entry, cluster = PROPERTIES[name], cache.cluster
     timing = cache.timing
     match name:
@@ -178,14 +193,14 @@ def value(cache: StoreCache, name: str) -> Value:
 
 
 def number(cache: StoreCache, name: str) -> int:
-    """A property that is a number."""
+    """Return the current value of a numeric property."""
     found = value(cache, name)
     assert isinstance(found, int), name
     return found
 
 
 def listed(cache: StoreCache) -> tuple[dict[str, Any], ...]:
-    """All that this cluster has, in the order of the table, as plain data."""
+    """Return the properties of this cluster's personality as plain data, in table order."""
     return tuple(
         {
             "name": entry.name,
@@ -209,25 +224,25 @@ def _has(cache: StoreCache, entry: Property) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Configure(RequestPlan):
-    """(Get-Cluster).X = value, of one or several properties: all of them are set or none."""
+    """`(Get-Cluster).X = value`: set one or more properties atomically."""
 
     request: RequestId
     settings: tuple[tuple[str, Value], ...]
 
     @property
     def sets_clocks(self) -> bool:
-        """Agents live by one of these: they have to be told."""
+        """Whether a setting changes the timing, which must be sent to the agents."""
         return not PACE.union(PATIENCE).isdisjoint(name.lower() for name, _ in self.settings)
 
     @property
     def sets_pace(self) -> bool:
-        """Who is alive is judged by one of these."""
+        """Whether a setting changes the heartbeat interval or threshold."""
         return not PACE.isdisjoint(name.lower() for name, _ in self.settings)
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         cluster = core_state.cache.cluster
         if cluster is None:
-            message = "There is no cluster whose properties could be set: form one first."
+            message = "There is no cluster to set properties on: form one first."
             return Declined(409, "no-cluster", message)
         for name, wish in self.settings:
             checked = checked_setting(core_state.cache, name, wish)
@@ -250,18 +265,18 @@ class Configure(RequestPlan):
 
 
 def _entry(cache: StoreCache, name: str) -> Property | None:
-    """By its name in any case of letters, as the field takes it."""
+    """Look up a property by name, case-insensitively as in Windows."""
     known = (entry for entry in _TABLE if _has(cache, entry))
     return next((entry for entry in known if entry.name.lower() == name.lower()), None)
 
 
 def checked_setting(cache: StoreCache, name: str, wish: Value) -> tuple[str, Value] | Declined:
-    """The property's own name and a value that it can have, or why it cannot be set so."""
+    """Validate a setting and return its canonical name and value, or a refusal."""
     entry = _entry(cache, name)
     if entry is None:
         return _unknown(cache, name)
     if not entry.writable:
-        message = f"{entry.name} can only be read ({entry.meaning}): set another property."
+        message = f"{entry.name} is read-only ({entry.meaning})."
         return Declined(409, "read-only", message)
     if entry.name in OF_VOLUMES:
         found = checked_property(cache, entry.name, wish)
@@ -273,7 +288,7 @@ def checked_setting(cache: StoreCache, name: str, wish: Value) -> tuple[str, Val
         if word in entry.words:
             return entry.name, word
         wanted = " or ".join((", ".join(entry.words[:-1]), entry.words[-1]))
-        message = f"{entry.name} must be {wanted} and {wish!r} is not (5913): nothing was changed."
+        message = f"{entry.name} must be {wanted}, not {wish!r} (5913): nothing was changed."
         return Declined(422, "out-of-range", message)
     if entry.is_text:
         text = str(wish)
@@ -286,12 +301,12 @@ def checked_setting(cache: StoreCache, name: str, wish: Value) -> tuple[str, Val
     if isinstance(number_wished, int) and entry.least <= number_wished <= entry.most:
         return entry.name, number_wished
     wanted = f"{entry.least} to {entry.most} {entry.unit}".rstrip()
-    message = f"{entry.name} must be {wanted} and {wish!r} is not (5913): nothing was changed."
+    message = f"{entry.name} must be {wanted}, not {wish!r} (5913): nothing was changed."
     return Declined(422, "out-of-range", message)
 
 
 def _number(wish: Value) -> Value:
-    """A number that came as a word is one all the same."""
+    """Convert a numeric string to an integer. Return any other value unchanged."""
     digits = str(wish).strip()
     plain = digits.isascii() and digits.removeprefix("-").isdigit() and len(digits) <= 12
     return int(digits) if plain else wish
@@ -301,17 +316,17 @@ def _unknown(cache: StoreCache, name: str) -> Declined:
     later = next((entry for entry in _TABLE if entry.name.lower() == name.lower()), None)
     if later is not None:
         message = (
-            f"{later.name} belongs to the personality {later.personality.value}, and this cluster"
-            f" was formed without it: set another property."
+            f"{later.name} requires personality {later.personality.value} or later, and this "
+            "cluster was formed with an earlier one."
         )
         return Declined(404, "unknown-property", message)
     known = [entry.name for entry in _TABLE if _has(cache, entry)]
-    message = unknown("cluster property", name, known, "list them to see their names")
+    message = unknown("cluster property", name, known, "list the properties to see their names")
     return Declined(404, "unknown-property", message)
 
 
 def _with(cluster: ClusterRow, name: str, wish: Value) -> ClusterRow:
-    """`cluster` with one property set. The clocks that agents live by are in its timing."""
+    """Return `cluster` with one property set. Timing properties are stored in its `timing`."""
     if name == "Name":
         return replace(cluster, name=str(wish))
     timing = _timed(cluster.timing, name, wish)

@@ -1,4 +1,4 @@
-"""How an agent is let in: welcomed, turned away, and its VMs held against the rows."""
+"""Agent registration: accept or reject a Hello, and route the messages of accepted agents."""
 
 from collections.abc import Iterable
 
@@ -37,7 +37,7 @@ from protocol.names import ViewNumber
 
 
 class Reception:
-    """What a leader, or one on the way to it, does with who says Hello."""
+    """Admits agents and checks the VMs that they report against the rows."""
 
     def __init__(
         self,
@@ -54,13 +54,16 @@ class Reception:
         self._aftermath = aftermath
 
     def why_turned_away(self, hello: Hello, leads: bool) -> str:
-        """Before it leads it has not the rows that most reasons come from."""
+        """Return the reason to reject a Hello, or an empty string.
+
+        Before this coordinator leads, only the checks that need no rows apply.
+        """
         if leads:
             return hello_checks.why_turned_away(self._context.state, hello)
         return hello_checks.why_unreachable(hello)
 
     def greet(self, agent: Agent) -> None:
-        """Welcome an agent of this cluster, turn away one of another, leave the others be."""
+        """Welcome an agent of this cluster or reject one of another. Unclustered agents wait."""
         context, state, hello = self._context, self._context.state, agent.hello
         cluster = state.cache.cluster
         if reason := hello_checks.why_turned_away(state, hello):
@@ -81,7 +84,7 @@ class Reception:
         self._context.hang_up(link, reason)
 
     def reported(self, agent: Agent, reports: Iterable[VmReport]) -> None:
-        """Only what differs from the rows is worth a look."""
+        """Pass the VM reports that differ from the rows to the reconciler."""
         vms = self._context.state.cache.vms
         for report in reports:
             row = vms.get(report.vm)
@@ -94,7 +97,7 @@ class Reception:
                 self._tending.reported(agent, report)
 
     def ping(self, seq: int) -> None:
-        """Ask all whether they are still this leader's; who has not the newest view is shown it."""
+        """Ping all welcomed agents, and resend the newest view to those that have not acked it."""
         context, state = self._context, self._context.state
         ping, row = Ping(context.cluster, state.term, seq), state.cache.view
         for agent in state.agents:
@@ -105,7 +108,7 @@ class Reception:
                 self._aftermath.propose_to(agent)
 
     def told(self, agent: Agent, message: FromAgent) -> None:
-        """What a welcomed agent says to the leader of its own accord, or as an answer."""
+        """Route a message from a welcomed agent to the component that handles it."""
         match message:
             case ViewAcked():
                 if message.term == self._context.state.term:

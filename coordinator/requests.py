@@ -1,7 +1,4 @@
-"""What operators ask of the cluster, and what they are answered.
-
-The API translates HTTP to these and back.
-"""
+"""Operator requests and their responses. The API translates between these and HTTP."""
 
 from dataclasses import dataclass, field
 from typing import Any
@@ -26,28 +23,28 @@ from protocol.names import (
 
 @dataclass(frozen=True, slots=True)
 class FormCluster:
-    """Make one cluster of nodes that belong to none (New-Cluster)."""
+    """Form a cluster from unclustered nodes (New-Cluster)."""
 
     name: str
     nodes: tuple[NodeName, ...]
     timing: Timing = field(default_factory=Timing)
     mode: QuorumMode | None = None
-    """None: the mode that fits the number of nodes and the witness, as the field chooses it."""
+    """If None, the mode is chosen from the node count and the witness, as Windows does."""
 
     witness: Witness | None = None
     personality: Personality = Personality.R2008
     force: bool = False
-    """Although the last validation of these nodes has failed."""
+    """Proceed even if the last validation of these nodes failed."""
 
 
 @dataclass(frozen=True, slots=True)
 class RemoveCluster:
-    """Let its nodes belong to none again (Remove-Cluster)."""
+    """Destroy the cluster and release its nodes (Remove-Cluster)."""
 
 
 @dataclass(frozen=True, slots=True)
 class JoinNode:
-    """Let a node that belongs to no cluster join this one (Add-ClusterNode); `force` as above."""
+    """Add an unclustered node (Add-ClusterNode). `force` overrides a failed validation."""
 
     node: NodeName
     force: bool = False
@@ -55,8 +52,10 @@ class JoinNode:
 
 @dataclass(frozen=True, slots=True)
 class SetInstallation:
-    """Install the Failover Clustering feature on a node or remove it (None: leave it), and turn
-    these ways to manage it on or off. It need not belong to a cluster.
+    """Change a node's installation. The node need not be in a cluster.
+
+    `clustering` installs or removes the Failover Clustering feature (None leaves it unchanged).
+    `ways` enables or disables management interfaces.
     """
 
     node: NodeName
@@ -66,9 +65,10 @@ class SetInstallation:
 
 @dataclass(frozen=True, slots=True)
 class MigrateVm:
-    """Move a running VM to `target` (None: placement chooses), if need be when others have ended.
+    """Live migrate a VM to `target`, or to a node chosen by placement if None.
 
-    `travel`: choices of protocol.travel.Travel by name; others are the cluster's defaults.
+    The migration may be queued behind others. `travel` holds `MigrationOptions` fields by name;
+    omitted fields use the cluster's defaults.
     """
 
     vm: VmName
@@ -86,7 +86,7 @@ class CancelAttempt:
 
 @dataclass(frozen=True, slots=True)
 class PauseNode:
-    """Take a node out of placement (Suspend-ClusterNode); `drain` also moves its VMs away."""
+    """Exclude a node from placement (Suspend-ClusterNode). `drain` also migrates its VMs away."""
 
     node: NodeName
     drain: bool
@@ -99,7 +99,7 @@ class ResumeNode:
 
 @dataclass(frozen=True, slots=True)
 class SetProperty:
-    """A common property of the cluster, by its name in the field: `(Get-Cluster).X = value`."""
+    """Set a cluster common property by its Windows name: `(Get-Cluster).X = value`."""
 
     name: str
     value: int | str
@@ -107,14 +107,14 @@ class SetProperty:
 
 @dataclass(frozen=True, slots=True)
 class SetProperties:
-    """Several of them at once: all are set, or none."""
+    """Set several cluster properties atomically."""
 
     settings: tuple[tuple[str, int | str], ...]
 
 
 @dataclass(frozen=True, slots=True)
 class SetQuorum:
-    """Change mode and witness while the cluster runs (Set-ClusterQuorum)."""
+    """Change the quorum mode and witness of a running cluster (Set-ClusterQuorum)."""
 
     mode: QuorumMode
     witness: Witness | None
@@ -122,7 +122,7 @@ class SetQuorum:
 
 @dataclass(frozen=True, slots=True)
 class SetWeight:
-    """NodeWeight: 0 takes the node's vote away, 1 gives it back."""
+    """Set NodeWeight: 0 removes the node's vote, 1 restores it."""
 
     node: NodeName
     weight: int
@@ -130,7 +130,7 @@ class SetWeight:
 
 @dataclass(frozen=True, slots=True)
 class LimitNode:
-    """How fast all migrations of a node may be together; 0 for no limit."""
+    """Limit the combined rate of a node's migrations. 0 means no limit."""
 
     node: NodeName
     migration_rate_bytes_per_s: int
@@ -138,9 +138,9 @@ class LimitNode:
 
 @dataclass(frozen=True, slots=True)
 class ForceQuorum:
-    """Run without a quorum on `nodes` (Start-ClusterNode -FixQuorum).
+    """Force quorum on `nodes` (Start-ClusterNode -FixQuorum).
 
-    `oath`: the operator swears that no other node of the cluster runs anything.
+    `oath` is the operator's confirmation that no other node of the cluster is running anything.
     """
 
     nodes: tuple[NodeName, ...]
@@ -149,28 +149,28 @@ class ForceQuorum:
 
 @dataclass(frozen=True, slots=True)
 class EvictNode:
-    """Remove a node and its vote for good (Remove-ClusterNode)."""
+    """Permanently remove a node and its vote (Remove-ClusterNode)."""
 
     node: NodeName
 
 
 @dataclass(frozen=True, slots=True)
 class StopNode:
-    """Stop the cluster service of a node (Stop-ClusterNode): its groups move, then it is Down."""
+    """Stop a node's cluster service (Stop-ClusterNode). Its groups move, then it is Down."""
 
     node: NodeName
 
 
 @dataclass(frozen=True, slots=True)
 class StartNode:
-    """Start it again (Start-ClusterNode): it joins when it can."""
+    """Start a node's cluster service (Start-ClusterNode). The node rejoins when it can."""
 
     node: NodeName
 
 
 @dataclass(frozen=True, slots=True)
 class SetNetwork:
-    """Change what is not None. A metric makes AutoMetric false; `auto_metric` takes it back."""
+    """Change the fields that are not None. Setting `metric` turns AutoMetric off."""
 
     network: NetworkName
     role: int | None = None
@@ -181,9 +181,9 @@ class SetNetwork:
 
 @dataclass(frozen=True, slots=True)
 class SetMigrationNetworks:
-    """For all VMs: which networks live migration tries, in which order, and which it must not use.
+    """Set the order and exclusions of live migration networks for all VMs.
 
-    An empty order leaves it to the default rule.
+    An empty order selects the default order.
     """
 
     order: tuple[NetworkName, ...]
@@ -192,7 +192,7 @@ class SetMigrationNetworks:
 
 @dataclass(frozen=True, slots=True)
 class SetGroup:
-    """Settings of a group by their names in the field, such as ("FailoverThreshold", 2)."""
+    """Change group settings by their Windows names, such as ("FailoverThreshold", 2)."""
 
     group: VmName
     settings: tuple[tuple[str, Any], ...]
@@ -200,7 +200,7 @@ class SetGroup:
 
 @dataclass(frozen=True, slots=True)
 class SetResource:
-    """Settings of one resource by their names in the field, such as ("RestartAction", 1)."""
+    """Change resource settings by their Windows names, such as ("RestartAction", 1)."""
 
     resource: str
     settings: tuple[tuple[str, Any], ...]
@@ -208,7 +208,10 @@ class SetResource:
 
 @dataclass(frozen=True, slots=True)
 class MoveGroup:
-    """Take the group offline here and online there (Move-ClusterGroup); None: the best node."""
+    """Take a group offline and bring it online on `node` (Move-ClusterGroup).
+
+    If `node` is None, placement chooses.
+    """
 
     group: VmName
     node: NodeName | None
@@ -216,28 +219,31 @@ class MoveGroup:
 
 @dataclass(frozen=True, slots=True)
 class FailResource:
-    """Let one resource fail once, so that its policy applies (Test-ClusterResourceFailure)."""
+    """Fail a resource once to exercise its restart policy (Test-ClusterResourceFailure)."""
 
     resource: str
 
 
 @dataclass(frozen=True, slots=True)
 class AddClusterDisk:
-    """Make a disk that all nodes see a resource of Available Storage (Add-ClusterDisk)."""
+    """Add a disk that all nodes see to Available Storage (Add-ClusterDisk)."""
 
     disk: DiskId
 
 
 @dataclass(frozen=True, slots=True)
 class RemoveClusterDisk:
-    """Take it out of the cluster again. Disks are named by their resource or their id."""
+    """Remove a disk from the cluster. `disk` is its resource name or its id."""
 
     disk: str
 
 
 @dataclass(frozen=True, slots=True)
 class MoveClusterDisk:
-    """Give it another owner (None: the best); `is_volume` for Move-ClusterSharedVolume."""
+    """Change a disk's owner (None: chosen automatically).
+
+    `is_volume` is set for Move-ClusterSharedVolume.
+    """
 
     disk: str
     node: NodeName | None
@@ -246,7 +252,7 @@ class MoveClusterDisk:
 
 @dataclass(frozen=True, slots=True)
 class MaintainDisk:
-    """Turn its maintenance mode on or off; `is_volume` if only a shared volume is meant."""
+    """Turn maintenance mode on or off. With `is_volume`, only a shared volume matches."""
 
     disk: str
     on: bool
@@ -255,9 +261,9 @@ class MaintainDisk:
 
 @dataclass(frozen=True, slots=True)
 class ForceDisk:
-    """Let it be given away although keys of nodes that left are on it.
+    """Override fencing: reassign a disk although it still has keys of removed nodes.
 
-    `oath`: the operator swears that these nodes are off.
+    `oath` is the operator's confirmation that those nodes are off.
     """
 
     disk: str
@@ -266,7 +272,10 @@ class ForceDisk:
 
 @dataclass(frozen=True, slots=True)
 class AddSharedVolume:
-    """From Available Storage (Add-ClusterSharedVolume); `force` formats over what is there."""
+    """Turn a disk in Available Storage into a shared volume (Add-ClusterSharedVolume).
+
+    `force` formats over existing content.
+    """
 
     disk: str
     force: bool = False
@@ -274,14 +283,14 @@ class AddSharedVolume:
 
 @dataclass(frozen=True, slots=True)
 class RemoveSharedVolume:
-    """Back to Available Storage (Remove-ClusterSharedVolume)."""
+    """Return a shared volume to Available Storage (Remove-ClusterSharedVolume)."""
 
     volume: str
 
 
 @dataclass(frozen=True, slots=True)
 class RenameSharedVolume:
-    """Another name for its folder."""
+    """Rename a shared volume's folder."""
 
     volume: str
     name: str
@@ -297,7 +306,7 @@ class RedirectVolume:
 
 @dataclass(frozen=True, slots=True)
 class CheckSharedVolume:
-    """Have the owner check the file system; answered once it has."""
+    """Run a file system check on the volume's owner. The response waits for the result."""
 
     volume: str
 
@@ -320,11 +329,11 @@ class CancelStorageMove:
 
 @dataclass(frozen=True, slots=True)
 class CreateVm:
-    """Add a VM with its group and two resources; `node` None leaves the choice to placement.
+    """Create a VM with its group and two resources. If `node` is None, placement chooses.
 
-    Unless it is to be `local` its files go to a shared volume, where there is one: the one that is
-    named, else the one with the most room. `disk`: of Available Storage, which is to belong to the
-    group and carry the VM's files.
+    Unless `local` is set, the files go to a shared volume if there is one: the volume named in the
+    spec, otherwise the one with the most free space. `disk` instead names a disk in Available
+    Storage that joins the group and holds the files.
     """
 
     vm: VmName
@@ -352,28 +361,28 @@ class StopVm:
 
 @dataclass(frozen=True, slots=True)
 class SaveVm:
-    """Its memory goes into a file, and it goes on with that when it starts next."""
+    """Save a VM's memory to a file, from which its next start resumes."""
 
     vm: VmName
 
 
 @dataclass(frozen=True, slots=True)
 class DiscardState:
-    """The memory that was saved is given up."""
+    """Discard a VM's saved state."""
 
     vm: VmName
 
 
 @dataclass(frozen=True, slots=True)
 class StopGroup:
-    """Saved or turned off, as the OfflineAction of the group says."""
+    """Save or turn off a VM, according to its OfflineAction."""
 
     vm: VmName
 
 
 @dataclass(frozen=True, slots=True)
 class ExportVm:
-    """All its files into a new folder in `folder`, as a node has that."""
+    """Copy a VM's files to a new folder inside `folder`, a path on the node."""
 
     vm: VmName
     folder: str
@@ -381,8 +390,10 @@ class ExportVm:
 
 @dataclass(frozen=True, slots=True)
 class ImportVm:
-    """A VM from the folder that an export has made. `saved`: it goes on with the memory that it
-    left under this epoch, and with the `processor` that it had.
+    """Create a VM from an export folder.
+
+    If `saved` is set, the VM resumes from the state saved at that epoch, with its original
+    `processor`.
     """
 
     create: CreateVm
@@ -393,14 +404,14 @@ class ImportVm:
 
 @dataclass(frozen=True, slots=True)
 class CancelTransfer:
-    """An export or import that is not over."""
+    """Cancel a running export or import."""
 
     vm: VmName
 
 
 @dataclass(frozen=True, slots=True)
 class SetCompatible:
-    """Whether its guest uses only what all processors of a maker have."""
+    """Set processor compatibility mode: only features common to a vendor's processors."""
 
     vm: VmName
     compatible: bool
@@ -429,9 +440,10 @@ WINDOW_S_MAX = 30.0
 
 @dataclass(frozen=True, slots=True)
 class EstimateVm:
-    """What would a migration of a running VM cost? Without a `target` placement chooses one,
-    without a `policy` all are looked at. The guest is watched for windows of up to `window_s`;
-    None is about as long as the first pass will take.
+    """Predict the cost of migrating a running VM.
+
+    Without `target`, placement chooses one. Without `policy`, all policies are evaluated. The guest
+    is sampled over windows of up to `window_s`; None means about the duration of the first round.
     """
 
     vm: VmName
@@ -443,7 +455,7 @@ class EstimateVm:
 
 @dataclass(frozen=True, slots=True)
 class EstimateDrain:
-    """What would it cost to move all VMs away from `node`?"""
+    """Predict the cost of migrating all VMs off `node`."""
 
     node: NodeName
 
@@ -456,16 +468,17 @@ EstimateRequest = EstimateVm | EstimateDrain
 
 @dataclass(frozen=True, slots=True)
 class ValidateNodes:
-    """Test these nodes (Test-Cluster); a member of the cluster brings all others along. Without
-    `nodes` it is all members, or all that wait for a cluster. `include` and `ignore` name tests and
-    categories.
+    """Validate nodes (Test-Cluster). Naming one cluster member includes all the others.
+
+    Empty `nodes` means all members, or all nodes that wait for a cluster. `include` and `ignore`
+    name tests and categories.
     """
 
     nodes: tuple[NodeName, ...] = ()
     include: tuple[str, ...] = ()
     ignore: tuple[str, ...] = ()
     report: str = ""
-    """What the report is to be called; empty: by the time."""
+    """Name of the report. If empty, it is derived from the time."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -523,14 +536,14 @@ Request = (
 
 @dataclass(frozen=True, slots=True)
 class Accepted:
-    """It is written in the store. `body` is plain data for the asker, such as {"attempt": 3}."""
+    """The change is committed. `body` is plain data for the caller, such as {"attempt": 3}."""
 
     body: dict[str, Any]
 
 
 @dataclass(frozen=True, slots=True)
 class Declined:
-    """It was not done, nor half done; `status` is the HTTP status that fits (4xx, 503)."""
+    """The request had no effect. `status` is the matching HTTP status, such as 409 or 503."""
 
     status: int
     code: str
@@ -539,7 +552,7 @@ class Declined:
 
 @dataclass(frozen=True, slots=True)
 class Unknown:
-    """It may or may not have been done: look before asking again."""
+    """The request may or may not have taken effect. Check before retrying."""
 
     message: str
 

@@ -1,1 +1,4 @@
-"""In-memory state of node connectivity: connected agents, regroup and rejoin backoff."""
+"""In-memory state of node connectivity: connected agents, regroup and rejoin backoff.
+
+Start with `agents.py`.
+"""

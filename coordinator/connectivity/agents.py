@@ -1,4 +1,4 @@
-"""The agents that are connected, and what each has last said of itself."""
+"""The connected agents and their latest reports."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -39,41 +39,41 @@ class Agent:
     welcomed: bool = False
     ponged: bool = False
     acked: ViewNumber = ViewNumber(0)
-    """The newest view that it acknowledged in this term."""
+    """The newest view that the agent acknowledged in this term."""
 
     acked_with_witness: ViewNumber = ViewNumber(0)
-    """The newest view that the witness remembers through this node, which holds it."""
+    """The newest view that the agent recorded in the witness while holding it."""
 
     witness: WitnessStatus | None = None
-    """How it finds the witness, as it last said."""
+    """The witness status that the agent last reported."""
 
     view: ViewNumber = ViewNumber(0)
-    """The view that it lived by when it last reported."""
+    """The agent's active view at its last report."""
 
     lease_s: float = 0.0
     no_lease_since: float | None = None
     routes: tuple[RouteReport, ...] = ()
     carried: dict[NodeName, set[NetworkName]] = field(default_factory=dict)
-    """Which networks carry its link to each node, both ways, as it has it."""
+    """For each peer, the networks on which the agent reports a working two-way route."""
 
     hears: frozenset[NodeName] = frozenset()
     asked: dict[VmName, tuple[Epoch, float]] = field(default_factory=dict)
-    """What it was last told to start, and when."""
+    """The epoch and time of the last start command for each VM."""
 
     orphans: dict[AttemptId, AttemptReport] = field(default_factory=dict)
-    """Attempts that it said Hello with, that no row keeps open: it has to clean up after them."""
+    """Attempts in the agent's Hello that have no open row. The agent must clean them up."""
 
     online: dict[VmName, Epoch] = field(default_factory=dict)
-    """What it said that it has started."""
+    """VMs that the agent reported as started."""
 
     kept: dict[VmName, int] = field(default_factory=dict)
-    """How much memory it keeps of VMs that have left it, as it last said; it gives way to VMs."""
+    """Bytes of cached memory images of departed VMs. The cache is evicted to make room for VMs."""
 
     installation: Installation = READY
-    """How it is set up, as it was last told or has said."""
+    """The node's installation, as last requested or reported."""
 
     storage: DiskReport | None = None
-    """What it sees of disks and volumes, as it last said."""
+    """The agent's latest report on disks and volumes."""
 
     @property
     def node(self) -> NodeName:
@@ -91,7 +91,7 @@ class Agent:
         return report is not None and report.epoch == epoch
 
     def online_at(self, vm: VmName, epoch: Epoch) -> bool:
-        """It is there with its guest begun; one whose memory is still being made is not."""
+        """Return whether the guest has started, as opposed to still allocating its memory."""
         if self.online.get(vm) == epoch:
             return True
         report = self.vms.get(vm)
@@ -100,12 +100,15 @@ class Agent:
         return report.running or report.steps > 0
 
     def stands(self, vm: VmName, epoch: Epoch) -> bool:
-        """An operator's hold keeps its guest: it is being saved, or was and may not go on yet."""
+        """Return whether the guest is paused for a save, or restored but not yet resumed."""
         report = self.vms.get(vm)
         return report is not None and report.epoch == epoch and Hold.OPERATOR in report.holds
 
     def pong(self, pong: Pong, now: float) -> bool:
-        """Take the report in; True if it says something new about who is heard or has a lease."""
+        """Apply a Pong.
+
+        Return whether it is the first or changes routes, witness or lease state.
+        """
         first = not self.ponged
         self.ponged = True
         self.heard_at = now
@@ -114,7 +117,7 @@ class Agent:
         self.lease_s = pong.lease_s
         self.kept = {image.vm: image.memory_bytes for image in pong.kept}
         if pong.view and not self.view:
-            self.no_lease_since = None  # until now there could be none
+            self.no_lease_since = None  # it could not have had a lease without a view
         self.view = pong.view
         told, self.witness = self.witness != pong.witness, pong.witness
         if pong.lease_s > 0:
@@ -133,20 +136,20 @@ class Agent:
 
 
 class Agents:
-    """All connected agents, by link and by node. A node's newest Hello is the one that counts."""
+    """All connected agents, indexed by link and by node. A node's latest Hello wins."""
 
     def __init__(self) -> None:
         self._by_link: dict[LinkId, Agent] = {}
         self._by_node: dict[NodeName, Agent] = {}
         self._left: dict[NodeName, Agent] = {}
-        """The last one of each node whose link has closed."""
+        """Each node's most recently disconnected agent."""
 
     def __iter__(self) -> Iterator[Agent]:
-        """By name, so that nothing depends on the order in which they came."""
+        """Iterate in name order, so that behaviour does not depend on connection order."""
         return iter(list(self._by_node.values()))
 
     def greet(self, link: LinkId, hello: Hello, now: float) -> LinkId | None:
-        """Enter who said Hello on `link`; the link of the same node that this one replaces."""
+        """Register the agent on `link`. Return the node's previous link if this one replaces it."""
         vms = {report.vm: report for report in hello.vms}
         attempts = {report.attempt: report for report in hello.attempts}
         earlier = self._by_node.get(hello.node)
@@ -180,14 +183,14 @@ class Agents:
         return None if node is None else self._by_node.get(node)
 
     def living(self, node: NodeName | None, incarnation: Incarnation | None) -> Agent | None:
-        """The agent of `node`, if it is connected in this very life and welcomed."""
+        """Return the agent of `node` if that incarnation is connected and welcomed."""
         agent = self.at(node)
         if agent is None or not agent.welcomed or agent.incarnation != incarnation:
             return None
         return agent
 
     def last_heard(self, node: NodeName, incarnation: Incarnation) -> float | None:
-        """When that life last reported, also if its link has closed since."""
+        """Return when the incarnation last reported, even if its link has since closed."""
         for agent in (self._by_node.get(node), self._left.get(node)):
             if agent is not None and agent.incarnation == incarnation:
                 return agent.heard_at

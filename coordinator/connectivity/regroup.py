@@ -1,8 +1,8 @@
-"""Regroup: from any pattern of broken links to members who all hear each other.
+"""Regroup: reduce a membership with broken links to a fully connected subset.
 
-A view is of use only where every member hears every other. While links are broken one waits: first
-for reports (opening), then for links to come back (pruning); then the others go. Time is given
-from outside, and so is the rule of who may decide.
+A view works only if every member can reach every other. When links break, regroup first waits for
+reports (opening), then for links to recover (pruning), and then removes the members outside the
+best clique. The caller supplies the time and the quorum rule.
 """
 
 import enum
@@ -12,27 +12,27 @@ from dataclasses import dataclass
 from protocol.names import Incarnation, NodeName
 
 EXACT_MAX = 16
-"""Up to so many members every fully connected subset is looked at."""
+"""Up to this many members, the clique search is exhaustive."""
 
 STEPS_MAX = 20_000
-"""How many branches are followed where there are more members; the best subset so far counts."""
+"""Step limit of the search with more members. The best subset found so far is used."""
 
 
 class Phase(enum.Enum):
-    """How far a regroup is."""
+    """The phase of a regroup."""
 
-    QUIET = "every member hears every other"
-    OPENING = "a link is broken: reports of all others are awaited (ClusSvcRegroupOpeningTimeout)"
-    PRUNING = "links may come back yet (ClusSvcRegroupPruningTimeout)"
-    DONE = "who stays is fully connected, and the others go"
-    STUCK = "no fully connected subset has a quorum: nobody goes"
+    QUIET = "all members are fully connected"
+    OPENING = "a link is broken; waiting for reports (ClusSvcRegroupOpeningTimeout)"
+    PRUNING = "waiting for links to recover (ClusSvcRegroupPruningTimeout)"
+    DONE = "members outside the fully connected subset are removed"
+    STUCK = "no fully connected subset has quorum, so no member is removed"
 
 
 @dataclass(frozen=True, slots=True)
 class Peer:
-    """A member, as far as the choice between subsets looks at it.
+    """The attributes of a member that are used to rank subsets.
 
-    `reported_at` is when it last said whom it hears; None while the coordinator does not hear it.
+    `reported_at` is the time of its last route report, or None while it is silent.
     """
 
     node: NodeName
@@ -44,7 +44,7 @@ class Peer:
 
 @dataclass(frozen=True, slots=True)
 class Pattern:
-    """Who there is, and as a bit mask for each which of the others it has a link with."""
+    """The connectivity graph: the members, each with a bit mask of the peers it is linked to."""
 
     peers: tuple[Peer, ...]
     links: tuple[int, ...]
@@ -59,7 +59,7 @@ class Pattern:
 
     @property
     def agreed(self) -> bool:
-        """The parts are fully connected and apart from each other: nobody sees both sides."""
+        """Whether the graph consists of disjoint cliques, so that no member spans two sides."""
         circles = [mask | 1 << at for at, mask in enumerate(self.links)]
         return all(circles[at] == mine for mine in circles for at in _bits(mine))
 
@@ -68,28 +68,28 @@ class Pattern:
 
 
 def is_whole(links: tuple[int, ...]) -> bool:
-    """Everybody has a link with all others."""
+    """Return whether every member is linked to every other."""
     everybody = (1 << len(links)) - 1
     return all(mask | 1 << at == everybody for at, mask in enumerate(links))
 
 
 Quorate = Callable[[Set[NodeName]], bool]
-"""Whether these members, and those of them who are heard, may decide. More never decide less."""
+"""Whether the responsive members of a set have quorum. Must be monotonic in the set."""
 
 
 class Regroup:
-    """The machine. `advance` may be called as often as one likes; only time moves it on."""
+    """The regroup state machine. `advance` is idempotent for the same graph and time."""
 
     def __init__(self) -> None:
         self.phase = Phase.QUIET
         self.cut: frozenset[NodeName] = frozenset()
-        """Who has to go, once done."""
+        """The members to remove, once the phase is DONE."""
 
         self.lives: dict[Incarnation, float] = {}
-        """Since when each life is a member."""
+        """When each incarnation became a member."""
 
         self.proven: set[Incarnation] = set()
-        """Lives whom every other member was seen to hear once: only they are Up."""
+        """Incarnations whose links to all other members were confirmed once. Only these are Up."""
 
         self._since = 0.0
         self._seen: tuple[frozenset[NodeName], tuple[int, ...]] | None = None
@@ -98,7 +98,7 @@ class Regroup:
     def advance(
         self, pattern: Pattern, quorate: Quorate, opening_s: float, pruning_s: float, now: float
     ) -> frozenset[NodeName]:
-        """Who has to go by now: nobody while there is hope."""
+        """Advance the regroup and return the members to remove. Empty while it is waiting."""
         seen = (pattern.nodes(pattern.all), pattern.links)
         changed = seen != self._seen
         if changed:
@@ -117,17 +117,17 @@ class Regroup:
         return self.cut
 
     def rest(self, now: float) -> frozenset[NodeName]:
-        """As `advance` with a pattern that is whole: nobody has to go."""
+        """Like `advance` for a fully connected graph: end the regroup and remove nobody."""
         self._seen = None
         self._enter(Phase.QUIET, now)
         return self.cut
 
     def is_proven(self, incarnation: Incarnation) -> bool:
-        """It has shown that its links are whole, or has no way to."""
+        """Return whether the incarnation's links are confirmed, or cannot be confirmed at all."""
         return incarnation in self.proven or not self.lives or self.phase is Phase.STUCK
 
     def _all_reported(self, pattern: Pattern) -> bool:
-        """Everybody who is heard has said the same as before, so no news is on its way."""
+        """Return whether every responsive member has reported since the graph last changed."""
         told = [peer.reported_at for peer in pattern.peers if peer.reported_at is not None]
         return bool(told) and min(told) > self._seen_at
 
@@ -144,10 +144,10 @@ class Regroup:
 
 
 def largest(pattern: Pattern, quorate: Quorate) -> frozenset[NodeName] | None:
-    """The fully connected subset that may decide and has the most votes; None if none may.
+    """Return the fully connected subset with quorum and the most votes, or None.
 
-    Ties go to more members, to more who are heard, to the holder of the witness, then to the
-    lowest node ids.
+    Ties go to more members, then more responsive members, then the witness holder, then the lowest
+    node ids.
     """
     best: tuple[tuple[int, int, int, bool, tuple[int, ...]], int] | None = None
     for mask in _candidates(pattern):
@@ -169,7 +169,7 @@ def _rank(pattern: Pattern, mask: int) -> tuple[int, int, int, bool, tuple[int, 
 
 
 def _candidates(pattern: Pattern) -> Iterator[int]:
-    """All maximal cliques; with many members those that a bounded search and greed come by."""
+    """Yield all maximal cliques, or for large graphs those from greedy and bounded search."""
     exact = len(pattern.peers) <= EXACT_MAX
     if not exact:
         yield from (_greedy(pattern, start) for start in range(len(pattern.peers)))
@@ -181,7 +181,7 @@ def _candidates(pattern: Pattern) -> Iterator[int]:
 
 
 def _greedy(pattern: Pattern, start: int) -> int:
-    """From `start` always on to who has the most votes, then the most links to those left."""
+    """Grow a clique from `start`, adding the peer with the most votes, then the most links."""
     clique, left = 1 << start, pattern.links[start]
     while left:
         at = max(
@@ -198,7 +198,7 @@ def _greedy(pattern: Pattern, start: int) -> int:
 
 
 def maximal_cliques(links: Sequence[int]) -> Iterator[int | None]:
-    """Bron and Kerbosch with a pivot, over bit masks; None for each step that finds nothing yet."""
+    """Run Bron-Kerbosch with pivoting on bit masks. Yield None for steps without a result."""
     stack = [(0, (1 << len(links)) - 1, 0)]
     while stack:
         clique, candidates, done = stack.pop()

@@ -1,9 +1,9 @@
-"""When a node that was sent away alive may come back: later each time, so that it does not flap.
+"""Exponential backoff for nodes that were removed while alive, to prevent flapping.
 
-Whether its links are whole again shows only once it is a member, since it sends no heartbeats
-before. So it is tried again after one lease, then two, four and at most eight, counted from when it
-is really out; a node that stays long enough begins anew. A leader keeps this in memory: a new one
-tries at once.
+A node sends heartbeats only as a member, so the only way to test its links is to readmit it. The
+delay is one lease period, then two, four and at most eight, counted from when the node is actually
+out. It resets after the node has stayed long enough. The state is in memory only, so a new leader
+readmits at once.
 """
 
 from dataclasses import dataclass
@@ -11,12 +11,12 @@ from dataclasses import dataclass
 from protocol.names import Incarnation, NodeName
 
 LONGEST = 8
-"""The longest wait, in leases."""
+"""The maximum backoff, in lease periods."""
 
 
 @dataclass(frozen=True, slots=True)
 class SentAway:
-    """The life that was sent away, and until when the next one has to wait."""
+    """A removed incarnation, and the time until which the node's next one must wait."""
 
     incarnation: Incarnation
     until: float
@@ -24,7 +24,7 @@ class SentAway:
 
 
 class Returns:
-    """Changed by `sent_away` only."""
+    """The backoff state of each node."""
 
     def __init__(self) -> None:
         self._by_node: dict[NodeName, SentAway] = {}
@@ -32,7 +32,7 @@ class Returns:
     def sent_away(
         self, node: NodeName, incarnation: Incarnation, lease_s: float, now: float
     ) -> None:
-        """This life goes although it is alive. Saying it twice of one life changes nothing."""
+        """Start the backoff for a live incarnation that is removed. Idempotent per incarnation."""
         last = self._by_node.get(node)
         if last is not None and last.incarnation == incarnation:
             return

@@ -1,1 +1,5 @@
-"""Groups and resources: who owns them, where they go, and what follows when they fail."""
+"""VM groups and resources: lifecycle, placement, health checks, restart and failover.
+
+Start with `reconciler.py`, which drives each VM towards its desired state, and `ownership.py`,
+which has the rule that a VM has at most one owner.
+"""

@@ -1,4 +1,4 @@
-"""A VM that is created on a disk of Available Storage: the disk becomes part of its group."""
+"""Creates a VM on a disk from Available Storage, which becomes part of the VM's group."""
 
 from dataclasses import replace
 
@@ -15,13 +15,14 @@ from coordinator.store.disk_rows import DiskRow, DiskState
 from coordinator.txn.state import CoreState
 from protocol.disks import DiskContent, DiskRole
 from protocol.names import NodeName, VmSpec, VolumeName
+from protocol.units import format_size
 
 SPARE_BYTES = 8 * 1024 * 1024
-"""Of a disk that is not for virtual disks: journal, tables, and the VM's configuration."""
+"""Space reserved on the disk for the journal, the tables and the VM's configuration."""
 
 
 def wanted_disk(state: CoreState, body: CreateVm) -> DiskRow | Declined:
-    """The disk that the VM is to have, as it is now."""
+    """Return the requested disk's row, or a refusal if the VM cannot use it."""
     row = queries.by_name(state, body.disk)
     if row is None:
         return queries.unknown_disk(state, body.disk)
@@ -35,22 +36,22 @@ def wanted_disk(state: CoreState, body: CreateVm) -> DiskRow | Declined:
     needed = sum(disk.size_bytes for disk in body.spec.disks) + SPARE_BYTES
     if needed > row.size_bytes:
         message = (
-            f"{row.name} has {row.size_bytes} bytes, and the virtual disks with what is beside them"
-            f" need {needed}: make them smaller, or take a larger LUN."
+            f"{row.name} has {format_size(row.size_bytes)}, but the virtual disks and metadata "
+            f"need {format_size(needed)}: make them smaller, or use a larger LUN."
         )
         return Declined(409, "disk-too-small", message)
     return row
 
 
 def on_disk(spec: VmSpec, row: DiskRow) -> VmSpec:
-    """`spec` with all its files on the disk, which goes by its own name among volumes."""
+    """Return `spec` with all files on the disk, whose name serves as the volume name."""
     volume = VolumeName(row.name)
     placed = tuple(replace(disk, volume=volume) for disk in spec.disks)
     return replace(spec, disks=placed, home=volume)
 
 
 def in_group(state: CoreState, row: DiskRow, node: NodeName) -> DiskRow:
-    """`row` as a part of a VM's group, on its way to `node`, which formats it if it is blank."""
+    """Return the disk's row as part of a VM group, moving to `node`, which formats it if blank."""
     formats = content_of(state, row) is DiskContent.BLANK
     taken = moved(row, "remount" if row.owner == node else "move")
     assert taken is not None, row.state
@@ -66,7 +67,7 @@ def in_group(state: CoreState, row: DiskRow, node: NodeName) -> DiskRow:
 
 
 def node_for(state: CoreState, body: CreateVm, row: DiskRow) -> NodeName | Declined:
-    """The node that the operator named or that placement finds, of those that reach the disk."""
+    """Return the requested node or one chosen by placement. It must be able to reach the disk."""
     size = body.spec.memory_bytes
     able = {node for _, _, node in queries.candidates(state, row)}
     if body.node is None:
@@ -79,8 +80,8 @@ def node_for(state: CoreState, body: CreateVm, row: DiskRow) -> NodeName | Decli
         return refusal
     if body.node not in able:
         message = (
-            f"Node {body.node} does not reach {row.name}, which VM {body.vm} is to have: choose a"
-            " node that does, or look at its paths to the storage."
+            f"Node {body.node} cannot reach {row.name}, which VM {body.vm} needs: choose another "
+            "node, or check its storage paths."
         )
         return Declined(409, "disk-not-reached", message)
     if free_bytes(state, body.node) < size:

@@ -1,4 +1,4 @@
-"""A VM as the cluster shows it: a group with its resources, of which some depend on others."""
+"""Presents a VM as a cluster group with dependent resources."""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
@@ -16,7 +16,7 @@ from coordinator.txn.state import CoreState
 from protocol.names import GroupState, ResourceState, VmName
 
 PROVIDERS = {CONFIGURATION: (), MACHINE: (CONFIGURATION,)}
-"""What each part of a group needs online before it; the disks of the group come before both."""
+"""The resources that each resource depends on. The group's disks come online before both."""
 
 DISK_STATES = {
     DiskState.OFFLINE: ResourceState.OFFLINE,
@@ -43,7 +43,7 @@ class Resource:
 
 
 def vm_state(state: CoreState, vm: VmRow) -> ResourceState:
-    """The state of the VM's own resource, from its row and its owner's newest report."""
+    """Return the state of the VM resource, from its row and its owner's latest report."""
     if vm.failed:
         return ResourceState.FAILED
     if not vm.on:
@@ -55,25 +55,26 @@ def vm_state(state: CoreState, vm: VmRow) -> ResourceState:
         return ResourceState.OFFLINE_PENDING
     owner = state.agents.living(vm.owner, vm.owner_incarnation)
     if owner is None:
-        # Nobody can be asked: the owner's guests run as long as its lease, and stop by themselves.
+        # The owner is not connected. Its guests run while it has a lease, and then stop on their
+        # own.
         return ResourceState.ONLINE
     attempt = None if vm.attempt is None else state.cache.attempts.get(vm.attempt)
     if attempt is not None and attempt.target_incarnation == vm.owner_incarnation:
-        return ResourceState.ONLINE  # it has just come here and need not start
+        return ResourceState.ONLINE  # it just migrated here, so it need not start
     return (
         ResourceState.ONLINE if owner.online_at(vm.name, vm.epoch) else ResourceState.ONLINE_PENDING
     )
 
 
 def online_order(providers: dict[str, tuple[str, ...]] = PROVIDERS) -> list[str]:
-    """Each part after all that it needs; among the ready ones by name. Offline is the reverse."""
+    """Sort resources topologically, breaking ties by name. The offline order is the reverse."""
     done: list[str] = []
     left = dict(providers)
     while left:
         ready = sorted(name for name, needs in left.items() if set(needs) <= set(done))
         if not ready:
             names = ", ".join(sorted(left))
-            raise ValueError(f"these resources depend on one another in a circle: {names}")
+            raise ValueError(f"these resources have a circular dependency: {names}")
         done += ready
         for name in ready:
             del left[name]
@@ -84,7 +85,7 @@ ORDER = online_order()
 
 
 def resources(vm: VmName, state: ResourceState) -> tuple[Resource, ...]:
-    """In their online order. A configuration is registered whenever its VM is not off."""
+    """Return the VM's resources in online order. The configuration is online unless it is off."""
     states = {
         MACHINE: state,
         CONFIGURATION: ResourceState.OFFLINE
@@ -103,7 +104,7 @@ def resources(vm: VmName, state: ResourceState) -> tuple[Resource, ...]:
 
 
 def disk_resources(state: CoreState, row: VmRow) -> list[dict[str, Any]]:
-    """The Physical Disks of the group: they come online first."""
+    """Return the group's Physical Disk resources, which come online first."""
     return [
         {
             **Resource(disk.name, "Physical Disk", DISK_STATES[disk.state]).data(),
@@ -119,7 +120,7 @@ def disk_resources(state: CoreState, row: VmRow) -> list[dict[str, Any]]:
 
 
 def group_state(states: Sequence[ResourceState]) -> GroupState:
-    """Failed if any failed; else pending, if any is; a group without resources is offline."""
+    """Combine resource states: Failed wins, then Pending. An empty group is Offline."""
     if ResourceState.FAILED in states:
         return GroupState.FAILED
     if {ResourceState.ONLINE_PENDING, ResourceState.OFFLINE_PENDING} & set(states):
@@ -130,11 +131,11 @@ def group_state(states: Sequence[ResourceState]) -> GroupState:
     return GroupState.ONLINE if online == len(states) else GroupState.PARTIAL_ONLINE
 
 
-# ---- what is shown
+# ---- Status data
 
 
 def group_data(core_state: CoreState, row: VmRow) -> dict[str, Any]:
-    """All of a group: its state, its settings with their defaults, and how often it failed."""
+    """Return a group's state, effective settings and failure counters as plain data."""
     group = core_state.cache.group(row.name)
     parts = resource_data(core_state, row)
     state = group_state([ResourceState(part["state"]) for part in parts])
@@ -180,9 +181,7 @@ def groups_data(state: CoreState) -> Iterable[dict[str, Any]]:
 
 
 def persistent_state(row: VmRow, group: GroupRow) -> int:
-    """1 for a group that comes back after a cold start: it is meant to be on, and nobody forbade
-    it.
-    """
+    """Return 1 if the group restarts after a cold start: it should be on, and that is allowed."""
     return int(row.on and bool(group.number("PersistentState")))
 
 
@@ -191,6 +190,10 @@ def reason(row: VmRow, group: GroupRow) -> str:
         return row.failed or row.waiting
     if group.move_to is not None:
         by_file = goes_by_file(row, group)
-        how = "saved here, it goes on there" if by_file else "stopped here, it starts cold there"
-        return f"it moves to {group.move_to}: {how}"
+        how = (
+            "it is saved here and resumed there"
+            if by_file
+            else "it is stopped here and cold-started there"
+        )
+        return f"moving to {group.move_to}: {how}"
     return ""

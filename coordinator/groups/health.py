@@ -1,8 +1,7 @@
-"""Judges every VM from what its owner reports: LooksAlive, IsAlive, PendingTimeout,
-DeadlockTimeout.
+"""VM health checks: LooksAlive, IsAlive, PendingTimeout and DeadlockTimeout.
 
-Pure. Reports come with answers to pings, so they may be late or missing; then nothing is judged,
-and what was being measured begins anew.
+The checks use the reports in the owner's ping responses. While reports are late or missing, the
+liveness checks are suspended and their timers restart.
 """
 
 import enum
@@ -14,18 +13,18 @@ from protocol.messages import VmReport
 from protocol.names import PAGE_BYTES, Epoch, Hold, Incarnation, Workload
 
 SLOWEST_S = 10.0
-"""A guest that needs longer than this for a page is not judged by its steps."""
+"""A guest that writes less than one page in this time is exempt from the progress check."""
 
 
 class Phase(enum.Enum):
-    STARTING = "it is told to start, and is not online yet"
-    ONLINE = "it came online"
-    STOPPING = "it is told to stop, or to fail, and has not answered"
+    STARTING = "asked to start, not online yet"
+    ONLINE = "online"
+    STOPPING = "asked to stop or fail, no response yet"
 
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """A resource's own intervals, in seconds."""
+    """A resource's poll intervals and timeouts, in seconds."""
 
     looks_alive_s: float
     is_alive_s: float
@@ -47,10 +46,11 @@ class Limits:
 
 @dataclass(frozen=True, slots=True)
 class Sight:
-    """One look at a VM. `report`: what its owner says of it under the row's epoch, if anything.
+    """One observation of a VM.
 
-    `reported_at`: when it last said what it has; None if that is too long ago to go by. `excused`:
-    its guest need not make steps now.
+    `report` is the owner's report for the row's epoch, if any. `reported_at` is the time of the
+    owner's last report, or None if that is stale. `may_stall` means that the guest is not expected
+    to make progress.
     """
 
     life: Incarnation
@@ -63,7 +63,7 @@ class Sight:
 
 @dataclass(frozen=True, slots=True)
 class Watched:
-    """What is known of earlier looks: since when, and the steps at the last IsAlive."""
+    """The state carried between samples: timers, and the step count at the last IsAlive check."""
 
     life: Incarnation
     epoch: Epoch
@@ -77,14 +77,14 @@ class Watched:
 
 @dataclass(frozen=True, slots=True)
 class Sick:
-    """The resource has failed: its owner is to end it, and to say so."""
+    """The resource has failed. Its owner must terminate it and confirm."""
 
     reason: str
 
 
 @dataclass(frozen=True, slots=True)
 class Stuck:
-    """The owner does not answer. Nothing can be done for the VM; it can only be said."""
+    """The owner has not confirmed a stop. This can be reported, but not remedied."""
 
     after_s: float
 
@@ -93,15 +93,15 @@ Finding = Sick | Stuck
 
 
 def makes_steps(workload: Workload) -> bool:
-    """Whether a guest of this workload that runs gets on within SLOWEST_S."""
-    if workload.name in ("idle", "service"):  # nobody may have asked it anything
+    """Return whether a running guest with this workload makes a step within `SLOWEST_S`."""
+    if workload.name in ("idle", "service"):  # a service may have no clients
         return False
     rate = workload.rate_bytes_per_s
-    return rate == 0 or rate * SLOWEST_S >= PAGE_BYTES  # 0 is the workload's own, which is quick
+    return rate == 0 or rate * SLOWEST_S >= PAGE_BYTES  # 0 selects the default rate, which is fast
 
 
 def excuses(report: VmReport | None, workload: Workload, has_lease: bool) -> bool:
-    """A guest that is held, idle or without a lease may stand still."""
+    """Return whether the guest is allowed to stall: it is paused, idle or without a lease."""
     held = report is not None and report.holds is not Hold.NONE
     return held or not has_lease or not makes_steps(workload)
 
@@ -109,7 +109,7 @@ def excuses(report: VmReport | None, workload: Workload, has_lease: bool) -> boo
 def look(
     was: Watched | None, sight: Sight, limits: Limits, now: float
 ) -> tuple[Watched, Finding | None]:
-    """What this look adds to the earlier ones, and what follows from it, once."""
+    """Add a sample to the history. Return the new history and any finding, reported only once."""
     key = (sight.life, sight.epoch, sight.phase)
     steps = -1 if sight.report is None else sight.report.steps
     if was is None or (was.life, was.epoch, was.phase) != key:
@@ -119,7 +119,9 @@ def look(
             if sight.report is not None and sight.report.holds is not Hold.NONE:
                 return replace(was, since=now), None
             if not was.told and now - was.since >= limits.pending_s:
-                reason = f"it was not online within its PendingTimeout of {limits.pending_s:g} s"
+                reason = (
+                    f"it did not come online within its PendingTimeout of {limits.pending_s:g} s"
+                )
                 return replace(was, told=True), Sick(reason)
         case Phase.STOPPING:
             if not was.told and now - was.since >= limits.deadlock_s:
@@ -137,12 +139,14 @@ def _look_alive(
     report = sight.report
     if report is None:
         if not was.told and sight.reported_at - was.seen_at >= limits.looks_alive_s:
-            return replace(was, told=True), Sick("it failed LooksAlive: its node has it no more")
+            return replace(was, told=True), Sick(
+                "it failed LooksAlive: its node no longer reports it"
+            )
         return was, None
     if sight.excused or was.steps < 0 or report.steps != was.steps:
         return _seen(was, now, report.steps, now), None
     if not was.told and sight.reported_at - was.checked_at >= limits.is_alive_s:
-        reason = f"it failed IsAlive: its guest made no step for {limits.is_alive_s:g} s"
+        reason = f"it failed IsAlive: its guest made no progress for {limits.is_alive_s:g} s"
         return replace(was, seen_at=now, told=True), Sick(reason)
     return _seen(was, now, was.steps, was.checked_at), None
 

@@ -1,4 +1,4 @@
-"""What operators wish of VMs: create, delete, start, stop. Each is one transaction or a refusal."""
+"""VM lifecycle plans: create, delete, start and stop. Each is a single transaction."""
 
 from dataclasses import dataclass, replace
 
@@ -35,7 +35,7 @@ def no_cluster() -> Declined:
 
 
 def wished(group: GroupRow) -> GroupRow:
-    """A start or a stop sets PersistentState by itself; what was set before is over."""
+    """Remove any explicit PersistentState, which a start or stop sets implicitly."""
     kept = tuple(pair for pair in group.settings if pair[0] != "PersistentState")
     return replace(group, settings=kept)
 
@@ -46,7 +46,7 @@ def _group_keys(state: CoreState, vm: VmName) -> tuple[str, ...]:
 
 @dataclass(frozen=True, slots=True)
 class Create(RequestPlan):
-    """A VM with its group and two resources, started at once if asked for."""
+    """Create a VM with its group and two resources, and optionally start it."""
 
     request: RequestId
     body: CreateVm
@@ -58,7 +58,7 @@ class Create(RequestPlan):
         if refusal := vm_checks.check_vm_name(body.vm):
             return refusal
         if body.vm in core_state.cache.vms:
-            message = f"A VM {body.vm!r} exists already: choose another name."
+            message = f"VM {body.vm!r} already exists: choose another name."
             return Declined(409, "vm-exists", message)
         if refusal := vm_checks.check_spec(core_state, body.spec) or files.check_place(body):
             return refusal
@@ -78,7 +78,7 @@ class Create(RequestPlan):
         earlier = core_state.cache.deleted.get(body.vm)
         if earlier is not None and (refusal := delete_cleanup.check_gone(core_state, earlier)):
             return refusal
-        # Nodes refuse epochs that they have seen, also those of a VM that had the name before.
+        # Nodes reject epochs they have seen, including those of a deleted VM with the same name.
         epoch = Epoch(0) if earlier is None else earlier.epoch
         row = VmRow(body.vm, body.spec, owner=node, epoch=epoch)
         log_entries = [entries.group_created(body.vm, node)]
@@ -93,7 +93,7 @@ class Create(RequestPlan):
         )
 
     def _on_disk(self, state: CoreState, body: CreateVm) -> WriteSet | Declined:
-        """With a disk from Available Storage. The VM starts once that is online on its node."""
+        """Create the VM on a disk from Available Storage. It starts once the disk is online."""
         disk = create_on_disk.wanted_disk(state, body)
         if isinstance(disk, Declined):
             return disk
@@ -126,7 +126,7 @@ class Create(RequestPlan):
 
 @dataclass(frozen=True, slots=True)
 class Remove(RequestPlan):
-    """Delete a VM that is off, with its group. Its files go afterwards, wherever it has some."""
+    """Delete a VM that is off, and its group. Its files are removed afterwards."""
 
     request: RequestId
     vm: VmName
@@ -154,7 +154,7 @@ class Remove(RequestPlan):
 
 @dataclass(frozen=True, slots=True)
 class TurnOn(RequestPlan):
-    """The VM shall run: on the node that has it if that can be, else where placement says."""
+    """Start a VM on its current owner if possible, otherwise on a node chosen by placement."""
 
     request: RequestId
     vm: VmName
@@ -164,14 +164,14 @@ class TurnOn(RequestPlan):
         if vm is None:
             return preconditions.unknown_vm(core_state, self.vm)
         if vm.on and not vm.failed:
-            message = f"VM {vm.name} is on already."
+            message = f"VM {vm.name} is already on."
             return Declined(409, "vm-on", message)
         if refusal := preconditions.check_not_copied(vm):
             return refusal
         wanted = replace(vm, on=True, failed="", waiting="")
         group = wished(fresh(core_state.cache.group(vm.name)))
         if vm.live:
-            # It is still being stopped: it starts anew once it has.
+            # It is still stopping, and restarts once it has stopped.
             return WriteSet(puts=((vm_key(vm.name), wanted.data()), *group_puts(core_state, group)))
         busy = vm.owner in cleaning_up(core_state, vm.name)
         stays = not busy and vm_checks.check_receiving(core_state, vm.owner) is None
@@ -183,8 +183,8 @@ class TurnOn(RequestPlan):
             return refusal
         if node is None:
             message = (
-                f"VM {vm.name} cannot start: {without_place(core_state, vm)}: make room or add a "
-                "node."
+                f"VM {vm.name} cannot start: {without_place(core_state, vm)}. Free up resources "
+                "or add a node."
             )
             stored = vm.spec.volumes and (
                 requirements.why_waits(core_state, vm.spec)
@@ -202,7 +202,7 @@ class TurnOn(RequestPlan):
 
 @dataclass(frozen=True, slots=True)
 class TurnOff(RequestPlan):
-    """The VM shall not run; its owner is told until it says that it has stopped."""
+    """Set the desired state to off. The stop command is repeated until the owner confirms."""
 
     request: RequestId
     vm: VmName
@@ -212,7 +212,7 @@ class TurnOff(RequestPlan):
         if vm is None:
             return preconditions.unknown_vm(core_state, self.vm)
         if not vm.on and not (vm.live and vm.saves):
-            message = f"VM {vm.name} is off already, or about to be."
+            message = f"VM {vm.name} is already off or stopping."
             return Declined(409, "vm-off", message)
         if refusal := preconditions.check_at_rest(vm):
             return refusal
@@ -227,7 +227,7 @@ class TurnOff(RequestPlan):
 
 @dataclass(frozen=True, slots=True)
 class LimitProcessor(RequestPlan):
-    """What its guest will be given of a processor when it starts next."""
+    """Set processor compatibility mode, which takes effect at the next start."""
 
     request: RequestId
     vm: VmName
@@ -239,14 +239,13 @@ class LimitProcessor(RequestPlan):
             return preconditions.unknown_vm(core_state, self.vm)
         if (vm.on and not vm.failed) or vm.live:
             message = (
-                f"VM {vm.name} is not off, and what it uses of a processor changes only while it"
-                " is: stop it first."
+                f"VM {vm.name} is not off: stop it before changing its processor compatibility."
             )
             return Declined(409, "vm-on", message)
         if vm.spec.saved is not None:
             message = (
-                f"VM {vm.name} is saved, and goes on with the processor that it was given: start it"
-                " and stop it, or discard its saved state."
+                f"VM {vm.name} is saved and must resume with the same processor features: start "
+                "and stop it, or discard its saved state."
             )
             return Declined(409, "vm-saved", message)
         if refusal := preconditions.check_not_copied(vm):

@@ -1,4 +1,4 @@
-"""Remembers what was seen of each VM, and which of them were found to have failed."""
+"""The health monitor: each VM's health history and its pending failure."""
 
 from dataclasses import dataclass
 
@@ -11,12 +11,12 @@ from coordinator.txn.state import CoreState
 from protocol.names import Epoch, Incarnation, VmName
 
 FRESH_PINGS = 2
-"""A report is late when so many pings have gone by without one."""
+"""Number of ping intervals after which a report is stale."""
 
 
 @dataclass(frozen=True, slots=True)
 class Ill:
-    """The life and epoch of a VM that has to be ended, the resource that failed, and why."""
+    """A failed resource, the reason, and the incarnation and epoch of the VM to terminate."""
 
     life: Incarnation
     epoch: Epoch
@@ -28,7 +28,7 @@ DEFAULTS = Limits.of(ResourceRow())
 
 
 class Watching:
-    """A new leader has seen nothing yet, so it judges later than an old one, never sooner."""
+    """Runs the health checks. A new leader has no history, so it can only detect failures later."""
 
     def __init__(self, state: CoreState) -> None:
         self._state = state
@@ -40,7 +40,10 @@ class Watching:
         self._ill.pop(vm, None)
 
     def ill(self, row: VmRow) -> Ill | None:
-        """That the VM must be ended; what is known of an earlier life or epoch is over."""
+        """Return the VM's pending failure.
+
+        One from an earlier incarnation or epoch is discarded.
+        """
         ill = self._ill.get(row.name)
         if ill is None or (ill.life == row.owner_incarnation and ill.epoch == row.epoch):
             return ill
@@ -51,14 +54,14 @@ class Watching:
         self._ill[row.name] = ill
 
     def cause(self, vm: VmName, incarnation: Incarnation, epoch: Epoch) -> Ill | None:
-        """Why it was ended, when its end is told."""
+        """Return the failure that explains a reported stop, if any."""
         ill = self._ill.get(vm)
         if ill is None or ill.life != incarnation or ill.epoch != epoch:
             return None
         return ill
 
     def check(self, row: VmRow, agent: Agent, stopping: bool) -> Ill | Stuck | None:
-        """One look at a live VM whose owner is connected and which no attempt decides about."""
+        """Sample a live VM whose owner is connected and that is not being migrated."""
         state, group = self._state, self._state.cache.groups.get(row.name)
         plain = group is None or not group.machine.settings
         limits = DEFAULTS if plain or group is None else Limits.of(group.machine)

@@ -1,4 +1,4 @@
-"""What operators ask of groups and resources: settings, a move, a failure on purpose."""
+"""Plans for groups and resources: change settings, move a group, inject a failure."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
@@ -29,22 +29,22 @@ from coordinator.txn.writer import RequestPlan, WriteSet
 from protocol.names import NodeName, VmName
 from protocol.suggestions import unknown
 
-COLD = "it is stopped here and starts cold there; to keep it running, live migrate it"
+COLD = "it is stopped here and cold-started there; to keep it running, live migrate it"
 
 
 def unknown_group(state: CoreState, group: VmName) -> Declined:
-    message = unknown("group", group, state.cache.vms, "name one that exists")
+    message = unknown("group", group, state.cache.vms, "specify an existing group")
     return Declined(404, "unknown-group", message)
 
 
 def unknown_resource(state: CoreState, name: str) -> Declined:
     names = [f"{kind} {vm}" for vm in state.cache.vms for kind in KINDS.values()]
-    message = unknown("resource", name, names, "name one that exists")
+    message = unknown("resource", name, names, "specify an existing resource")
     return Declined(404, "unknown-resource", message)
 
 
 def resource_named(state: CoreState, name: str) -> tuple[VmRow, str] | None:
-    """The VM and the part of its group that `name` stands for, whatever its case."""
+    """Resolve a resource name, case-insensitively, to its VM and its part of the group."""
     for part in (CONFIGURATION, MACHINE):
         prefix = f"{KINDS[part]} "
         if not name.lower().startswith(prefix.lower()):
@@ -59,7 +59,7 @@ def resource_named(state: CoreState, name: str) -> tuple[VmRow, str] | None:
 
 
 def hashable(settings: tuple[tuple[str, Any], ...]) -> tuple[tuple[str, Any], ...]:
-    """Lists as tuples: a plan is compared with those that wait already."""
+    """Convert list values to tuples, because plans must be hashable."""
     return tuple((name, tuple(v) if isinstance(v, list) else v) for name, v in settings)
 
 
@@ -74,7 +74,7 @@ def _words(settings: Mapping[str, Value]) -> str:
 
 @dataclass(frozen=True, slots=True)
 class ConfigureGroup(RequestPlan):
-    """(Get-ClusterGroup X).Setting = value, all of them or none."""
+    """`(Get-ClusterGroup X).Setting = value`: apply the settings atomically."""
 
     request: RequestId
     group: VmName
@@ -88,12 +88,12 @@ class ConfigureGroup(RequestPlan):
         if isinstance(found, Declined):
             return found
         if found.get("PersistentState") == 1 and not vm.on:
-            message = f"Group {vm.name} is off: start it, and its PersistentState is 1."
+            message = f"Group {vm.name} is off: start it to set its PersistentState to 1."
             return Declined(409, "group-off", message)
         row = core_state.cache.group(vm.name)
         changed = replace(row, settings=with_settings(row.settings, found))
         if "PreferredOwners" in found and core_state.held is not None:
-            # Owners that are here already call nothing back; they do when they come again.
+            # Preferred owners that are already members trigger failback only after they rejoin.
             lives = (core_state.held.incarnation_of(node) for node in changed.preferred)
             changed = replace(
                 changed,
@@ -111,7 +111,7 @@ class ConfigureGroup(RequestPlan):
 
 @dataclass(frozen=True, slots=True)
 class ConfigureResource(RequestPlan):
-    """(Get-ClusterResource X).Setting = value, all of them or none."""
+    """`(Get-ClusterResource X).Setting = value`: apply the settings atomically."""
 
     request: RequestId
     resource: str
@@ -132,7 +132,7 @@ class ConfigureResource(RequestPlan):
         period, retry = (resource.number(n) for n in ("RestartPeriod", "RetryPeriodOnFailure"))
         if retry < period:
             message = (
-                f"RetryPeriodOnFailure, {retry} ms, must be at least RestartPeriod, {period} ms."
+                f"RetryPeriodOnFailure ({retry} ms) must be at least RestartPeriod ({period} ms)."
             )
             return Declined(422, "out-of-range", message)
         changed = with_part(row, part, resource)
@@ -159,8 +159,10 @@ def with_part(row: GroupRow, part: str, resource: ResourceRow) -> GroupRow:
 
 @dataclass(frozen=True, slots=True)
 class Relocate(RequestPlan):
-    """Move-ClusterGroup: offline here, online there. What runs is saved and goes on, which is quick
-    migration; or stops and starts cold, as its OfflineAction says.
+    """Move-ClusterGroup: take a group offline and bring it online on another node.
+
+    Depending on its OfflineAction, a running VM is saved and resumed (quick migration) or stopped
+    and cold-started.
     """
 
     request: RequestId
@@ -179,7 +181,7 @@ class Relocate(RequestPlan):
         group = core_state.cache.group(vm.name)
         if vm.live:
             by_file = saving.goes_by_file(vm, group)
-            how = "it is saved here and goes on there" if by_file else COLD
+            how = "it is saved here and resumed there" if by_file else COLD
             row, group = vm, replace(group, move_to=node if vm.on else None)
         else:
             how = "it was not running"
@@ -194,7 +196,7 @@ class Relocate(RequestPlan):
     def _target(self, state: CoreState, vm: VmRow) -> NodeName | Declined:
         group, size = state.cache.group(vm.name), vm.spec.memory_bytes
         if vm.live and not vm.on:
-            message = f"Group {vm.name} is going offline: wait until it is, then move it."
+            message = f"Group {vm.name} is going offline: wait until it is Offline, then move it."
             return Declined(409, "vm-pending", message)
         if self.node != vm.owner and (refusal := requirements.check_may_leave(state, vm)):
             return refusal
@@ -207,7 +209,7 @@ class Relocate(RequestPlan):
         if self.node not in state.cache.nodes:
             return preconditions.unknown_node(state, self.node)
         if self.node == vm.owner:
-            message = f"Group {vm.name} is on node {vm.owner} already: choose another node."
+            message = f"Group {vm.name} is already on node {vm.owner}: choose another node."
             return Declined(409, "same-node", message)
         if refusal := vm_checks.check_receiving(state, self.node):
             return refusal
@@ -217,7 +219,7 @@ class Relocate(RequestPlan):
         if goes_on and (refusal := processors.check(state, self.node, vm)):
             return refusal
         if not group.may_be_on(self.node):
-            message = f"Node {self.node} is no possible owner of the resources of {vm.name}."
+            message = f"Node {self.node} is not a possible owner of the resources of {vm.name}."
             return Declined(409, "not-possible-owner", message)
         if self.node not in fitting(state, size, replace(group, settings=()), avoid):
             return vm_checks.too_little(state, self.node, size)
@@ -232,7 +234,7 @@ class Relocate(RequestPlan):
 
 @dataclass(frozen=True, slots=True)
 class FailOnPurpose(RequestPlan):
-    """Test-ClusterResourceFailure: the owner is told to end the VM, and the policy applies."""
+    """Test-ClusterResourceFailure: have the owner terminate the VM, then apply its policy."""
 
     request: RequestId
     resource: str
@@ -248,7 +250,10 @@ class FailOnPurpose(RequestPlan):
         if refusal := preconditions.check_at_rest(vm):
             return refusal
         if core_state.agents.living(vm.owner, vm.owner_incarnation) is None:
-            message = f"Node {vm.owner}, where {vm.name} is, is not connected: wait until it is."
+            message = (
+                f"Node {vm.owner}, which runs {vm.name}, is not connected: wait for it to "
+                "reconnect."
+            )
             return Declined(409, "node-unreachable", message)
         return WriteSet(read_set=(vm_key(vm.name),))
 

@@ -1,7 +1,7 @@
-"""Who owns a VM: the transactions that give it to a node.
+"""VM ownership: the plans that assign a VM to a node or fail it over.
 
-A VM that is live belongs to one incarnation. Nobody else is given it before that one has said that
-it stopped, or a view holds without that one.
+A live VM belongs to one incarnation. It is not reassigned until that incarnation confirms that it
+stopped, or a view without that incarnation is committed.
 """
 
 from dataclasses import dataclass, replace
@@ -26,19 +26,20 @@ from protocol.names import (
     Outcome,
     VmName,
 )
+from protocol.units import format_size
 
 Puts = list[tuple[str, dict[str, Any]]]
 
 
 def given(state: CoreState, vm: VmRow, node: NodeName) -> VmRow:
-    """`vm` in the hands of `node`'s present life, under the next epoch: it starts there."""
+    """Return `vm` assigned to the current incarnation of `node`, at the next epoch."""
     agent = state.agents.at(node)
     assert agent is not None, node
     assert state.may_own(node, agent.incarnation), node
     assert requirements.may_start(state, vm.spec), (
         f"{vm.name}: {requirements.why_waits(state, vm.spec)}"
     )
-    # Memory that was saved goes on with the processor that it was given.
+    # A saved VM resumes with its original processor features.
     is_saved = vm.spec.saved is not None
     return replace(
         vm,
@@ -55,7 +56,7 @@ def given(state: CoreState, vm: VmRow, node: NodeName) -> VmRow:
 
 
 def seated(state: CoreState, group: GroupRow) -> GroupRow:
-    """`group` has got a node: which preferred owners were there at that time is remembered."""
+    """Return `group` after placement, recording which preferred owners were members."""
     held = state.held
     lives = () if held is None else tuple(held.incarnation_of(n) for n in group.preferred)
     passed = tuple(incarnation for incarnation in lives if incarnation is not None)
@@ -63,21 +64,24 @@ def seated(state: CoreState, group: GroupRow) -> GroupRow:
 
 
 def group_puts(state: CoreState, group: GroupRow) -> Puts:
-    """The row to write, if it differs from what is known."""
+    """Return the put for the group's row, or no puts if it is unchanged."""
     if group == state.cache.group(group.name):
         return []
     return [(group_key(group.name), group.data())]
 
 
 def without_place(state: CoreState, vm: VmRow) -> str:
-    """Why `place_for` finds nothing."""
+    """Explain why `choose_node` found no node."""
     if why := requirements.why_waits(state, vm.spec):
         return why
     if cleaning_up(state, vm.name):
-        return "its last migration is still being cleaned up where there is room for it"
+        return "its last migration is still being cleaned up on the nodes that have room for it"
     if (node := requirements.only_node(state, vm)) is not None:
         what = "it" if vm.spec.saved is None else "its saved state"
-        return f"{what} is not on shared storage, so only node {node} can run it, and cannot now"
+        return (
+            f"{what} is not on shared storage, so only node {node} can run it, and that node is "
+            "currently unable to"
+        )
     if refusal := processors.check_saved(state, vm):
         return refusal.message.rstrip(".")
     where = ""
@@ -89,12 +93,15 @@ def without_place(state: CoreState, vm: VmRow) -> str:
     if vm.spec.volumes and not any(
         requirements.is_reached(state, n, vm.spec) for n in state.cache.nodes
     ):
-        return f"no node{where} reaches {', '.join(vm.spec.volumes)}, where it has files"
-    return f"no node that is Up{where} has {vm.spec.memory_bytes} bytes of memory free for it"
+        among = " among its possible owners" if where else ""
+        return f"no node{among} can reach {', '.join(vm.spec.volumes)}, where it has files"
+    return (
+        f"no node that is Up{where} has {format_size(vm.spec.memory_bytes)} of memory free for it"
+    )
 
 
 def cleaning_up(state: CoreState, vm: VmName) -> set[NodeName]:
-    """Where an attempt may have left something of `vm` that has still to go."""
+    """Return the nodes on which a migration of `vm` has not been cleaned up yet."""
     return {
         node
         for attempt in state.cache.unclosed.values()
@@ -105,10 +112,10 @@ def cleaning_up(state: CoreState, vm: VmName) -> set[NodeName]:
 
 
 def place_for(state: CoreState, vm: VmRow, stays: bool = False) -> NodeName | None:
-    """Where to start it: not where it is being cleaned up.
+    """Choose a node to start the VM on, excluding nodes that are still cleaning it up.
 
-    Where an operator moves it comes first; with `stays` its last owner comes before others, but
-    not before an owner that it prefers.
+    The target of a move comes first. With `stays`, the last owner is next, unless the group has
+    preferred owners.
     """
     group, cleaning = state.cache.group(vm.name), cleaning_up(state, vm.name)
     size = vm.spec.memory_bytes
@@ -120,19 +127,19 @@ def place_for(state: CoreState, vm: VmRow, stays: bool = False) -> NodeName | No
 
 
 def why_there(state: CoreState, vm: VmRow, node: NodeName, stays: bool = False) -> str:
-    """Why `place_for` has found `node`, in a sentence for the event log."""
+    """Explain in one sentence, for the event log, why `choose_node` returned `node`."""
     group = state.cache.group(vm.name)
     if node == group.move_to:
-        return "It was to go there."
+        return "This node is the target of its move."
     if node in group.preferred:
-        return "It prefers this owner."
+        return "This node is a preferred owner."
     if stays and node == vm.owner:
-        return "It was there before."
-    return "Of the nodes that fit this one owned the fewest groups."
+        return "This node was its previous owner."
+    return "This node had the fewest groups among the eligible nodes."
 
 
 def began_cold(state: CoreState) -> bool:
-    """The cluster started cold within the last ClusterGroupWaitDelay."""
+    """Return whether the cluster cold-started within the last ClusterGroupWaitDelay."""
     return state.wall <= _waits_until(state)
 
 
@@ -144,19 +151,21 @@ def _waits_until(state: CoreState) -> float:
 
 
 def awaited(state: CoreState, vm: VmRow) -> str:
-    """What it waits for after a cold start: a preferred owner that may come yet; else empty."""
+    """Return a reason if the VM waits for a preferred owner after a cold start, else empty."""
     group = state.cache.group(vm.name)
     if state.wall >= group.waits_until or not group.preferred:
         return ""
     found = fitting(state, vm.spec.memory_bytes, group, cleaning_up(state, vm.name), vm.owner)
     if set(found) & set(group.preferred):
         return ""
-    return f"after the cold start it waits for a preferred owner, {', '.join(group.preferred)}"
+    return (
+        f"after the cold start it is waiting for a preferred owner ({', '.join(group.preferred)})"
+    )
 
 
 @dataclass(frozen=True, slots=True)
 class Give(InternalPlan):
-    """Start a VM that is wanted and nowhere live, or write why it has no place."""
+    """Start a VM that should be on and is not live, or record why it cannot be placed."""
 
     vm: VmName
 
@@ -188,7 +197,7 @@ class Give(InternalPlan):
 
 @dataclass(frozen=True, slots=True)
 class FailOver(InternalPlan):
-    """The owner's life is in no held view any more: end its attempt and start it elsewhere."""
+    """Fail over a VM whose owner left the committed view: abort its migration and restart it."""
 
     vm: VmName
     incarnation: Incarnation
@@ -217,7 +226,7 @@ class FailOver(InternalPlan):
             log_entry = entries.group_stays_offline(vm.name, vm.owner)
             return replace(vm, on=False), [], [log_entry]
         if cold and group.preferred:
-            # Who gets it is decided at the next look, until when it may have to wait.
+            # The next reconciliation places it, possibly after waiting for a preferred owner.
             waits = replace(group, waits_until=_waits_until(state))
             return vm, group_puts(state, waits), []
         node = place_for(state, vm, stays=cold)
@@ -226,13 +235,13 @@ class FailOver(InternalPlan):
             log_entry = entries.group_without_place(vm.name, reason)
             return replace(vm, waiting=reason), [], [log_entry]
         row = given(state, vm, node)
-        how = f"It starts cold, from its specification. {why_there(state, vm, node, cold)}"
+        how = f"It is cold-started from its specification. {why_there(state, vm, node, cold)}"
         log_entry = entries.group_coming_online(vm.name, node, row.epoch, how)
         return row, group_puts(state, seated(state, group)), [log_entry]
 
 
 def released(state: CoreState, vm: VmRow, reason: str) -> tuple[VmRow, Puts, list[LogEntry]]:
-    """`vm` taken from its owner; an attempt that is open is aborted with it, for `reason`."""
+    """Release `vm` from its owner, and abort any open migration with `reason`."""
     vm, puts, log_entries = moves.cut_short(state, vm)
     attempt = None if vm.attempt is None else state.cache.attempts.get(vm.attempt)
     if attempt is None or attempt.decision is not Decision.OPEN:
@@ -250,7 +259,7 @@ def aborted(attempt: AttemptRow, outcome: Outcome, reason: str) -> AttemptRow:
 
 @dataclass(frozen=True, slots=True)
 class RaiseEpoch(InternalPlan):
-    """An agent has told of an epoch that the store has lost (a restored backup): go above."""
+    """Raise a VM's epoch above one that an agent reported but a restored store has lost."""
 
     vm: VmName
     heard: Epoch

@@ -1,4 +1,4 @@
-"""Where a group goes: filters first, then the node that owns the fewest groups (2008 R2)."""
+"""VM placement: filter the nodes, then pick the one with the fewest groups, as 2008 R2 does."""
 
 from collections.abc import Set
 
@@ -9,7 +9,7 @@ from coordinator.txn.state import CoreState
 from protocol.names import NodeName, NodeState, VmName
 
 NO_GROUP = GroupRow(VmName(""))
-"""What a VM that is not there yet belongs to: it has no owners that it prefers, and no class."""
+"""Stand-in group for a VM that does not exist yet: no preferred owners and no classes."""
 
 
 def node_memory_bytes(state: CoreState, node: NodeName) -> int:
@@ -21,7 +21,7 @@ def node_memory_bytes(state: CoreState, node: NodeName) -> int:
 
 
 def reserved_bytes(state: CoreState) -> dict[NodeName, int]:
-    """What attempts keep on nodes that do not own the VM, those that nobody knows any more, too."""
+    """Return the memory that migrations, including orphaned ones, reserve on non-owner nodes."""
     cache = state.cache
     taken: dict[NodeName, int] = {}
     for attempt in cache.unclosed.values():
@@ -38,7 +38,7 @@ def reserved_bytes(state: CoreState) -> dict[NodeName, int]:
 
 
 def owned_bytes(state: CoreState) -> dict[NodeName, int]:
-    """What each node's VMs take or will take, reservations of migrations included."""
+    """Return the memory committed on each node, including migration reservations."""
     taken = reserved_bytes(state)
     for node in state.cache.tally.nodes():
         owned = state.cache.tally.of(node).memory_bytes
@@ -57,7 +57,7 @@ def groups_owned(state: CoreState) -> dict[NodeName, int]:
 
 
 def accepts_groups(state: CoreState, node: NodeName) -> bool:
-    """The node is Up, its agent can be told, and its life may be given VMs."""
+    """Return whether the node is Up and connected, and its incarnation may own VMs."""
     agent, row = state.agents.at(node), state.cache.nodes.get(node)
     return (
         agent is not None
@@ -69,7 +69,7 @@ def accepts_groups(state: CoreState, node: NodeName) -> bool:
 
 
 def node_list(state: CoreState, group: GroupRow) -> list[NodeName]:
-    """The preferred owners in their order, then the other nodes by id."""
+    """Return the preferred owners in order, followed by the other nodes by id."""
     nodes = state.cache.nodes
     preferred = [node for node in group.preferred if node in nodes]
     others = sorted(nodes.keys() - set(preferred), key=lambda node: (nodes[node].id, node))
@@ -83,12 +83,13 @@ def fitting(
     avoid: Set[NodeName] = frozenset(),
     already_on: NodeName | None = None,
 ) -> list[NodeName]:
-    """In the order of the node list: possible owners that accept groups and have room.
+    """Return the possible owners that accept groups and have enough memory, in node list order.
 
-    A VM with files on shared volumes fits only where they are reached, and nowhere before a fence
-    that is due; one that is not highly available fits only where it is. On `already_on` the memory
-    is counted as taken by the VM itself, so that it fits there again.
-    AntiAffinityClassNames is a wish: it counts as long as one node is left that meets it.
+    A VM with files on shared volumes needs a node that reaches them, and cannot be placed while
+    fencing is pending. A VM that is not highly available can run only on its current node. On
+    `already_on`, the VM's own memory counts as free.
+
+    AntiAffinityClassNames is a soft constraint, ignored if no node satisfies it.
     """
     reserved, tally = reserved_bytes(state), state.cache.tally
     vm = state.cache.vms.get(group.name)
@@ -112,7 +113,7 @@ def fitting(
 
 
 def _meets(state: CoreState, node: NodeName, group: VmName, classes: tuple[str, ...]) -> bool:
-    """Another group of one of the classes is on `node`."""
+    """Return whether `node` has another group in one of the anti-affinity classes."""
     known = state.cache.tally.of(node).classes
     return any(known.get(name, frozenset()) - {group} for name in classes)
 
@@ -124,9 +125,9 @@ def best_node(
     already_on: NodeName | None = None,
     group: GroupRow = NO_GROUP,
 ) -> NodeName | None:
-    """The first preferred owner that fits; else of all that fit the owner of the fewest groups.
+    """Return the first eligible preferred owner, else the eligible node with the fewest groups.
 
-    Ties go by the order of the node list.
+    Ties are broken by node list order.
     """
     found = fitting(state, memory_bytes, group, avoid, already_on)
     preferred = set(group.preferred)
@@ -141,7 +142,7 @@ def best_node(
 def next_node(
     state: CoreState, memory_bytes: int, group: GroupRow, failed_on: NodeName, avoid: Set[NodeName]
 ) -> NodeName | None:
-    """After a failure: the next that fits *down* the node list, from its top again at its end."""
+    """Return the failover target: the next eligible node in the node list, wrapping around."""
     names = node_list(state, group)
     at = names.index(failed_on) + 1 if failed_on in names else 0
     found = set(fitting(state, memory_bytes, group, avoid | {failed_on}))

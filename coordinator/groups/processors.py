@@ -1,7 +1,7 @@
-"""Processors: what a guest is given of one when it starts, and where it can go on with that.
+"""Processor compatibility: the features that a guest gets, and the nodes that can run it.
 
-A guest looks at what its processor can do when it starts, and relies on it until it is turned off.
-So a live migration needs all of it on the target; a start gives it anew, wherever that is.
+A guest detects processor features at boot and relies on them until it is turned off. A live
+migration therefore needs all of them on the target, whereas a cold start works anywhere.
 """
 
 import enum
@@ -20,11 +20,11 @@ COMMON = {
     )
     for maker in Maker
 }
-"""What every processor of a maker has that can run a hypervisor."""
+"""The features common to all hypervisor-capable processors of each vendor."""
 
 
 def fitted(spec: VmSpec, host: Processor) -> VmSpec:
-    """`spec` as it starts on `host`: with all its features or, if compatible, the common ones."""
+    """Return `spec` with the host's features, or only the common ones in compatibility mode."""
     features = host.features
     if spec.compatible:
         features = tuple(word for word in features if word in COMMON[host.maker])
@@ -32,9 +32,7 @@ def fitted(spec: VmSpec, host: Processor) -> VmSpec:
 
 
 def can_go_on(given: Processor | None, host: Processor) -> bool:
-    """Whether a guest that was started with `given` runs on `host`, too. None: with nothing that is
-    known of.
-    """
+    """Return whether a guest started on `given` can run on `host`. None has no requirements."""
     return given is None or (given.maker is host.maker and not lacking(given, host))
 
 
@@ -43,7 +41,7 @@ def lacking(given: Processor, host: Processor) -> tuple[str, ...]:
 
 
 class Likeness(enum.Enum):
-    """How similar the processors of several nodes are: which running VMs go from each to each."""
+    """How similar several nodes' processors are. Each value says which running VMs can migrate."""
 
     ALIKE = "every VM"
     GENERATIONS = "only those that are compatible"
@@ -57,21 +55,19 @@ def likeness(processors: Collection[Processor]) -> Likeness:
 
 
 def without(state: CoreState, spec: VmSpec) -> set[NodeName]:
-    """The connected nodes on which the VM cannot go on."""
+    """Return the connected nodes whose processor cannot run the VM."""
     return {
         agent.node for agent in state.agents if not can_go_on(spec.processor, agent.hello.processor)
     }
 
 
 def fits(state: CoreState, node: NodeName, vm: VmRow) -> bool:
-    """Whether `vm` may start on `node`: what was saved goes on with what it was given."""
+    """Return whether `vm` may start on `node`. Only a saved VM has processor requirements."""
     return vm.spec.saved is None or node not in without(state, vm.spec)
 
 
 def check_saved(state: CoreState, vm: VmRow) -> Declined | None:
-    """Why no connected node can go on with the saved state of `vm`, if that is for want of a
-    processor; it names one of them.
-    """
+    """Decline if no connected node's processor can resume the saved state, naming one of them."""
     nodes = [agent.node for agent in state.agents if agent.node in state.cache.nodes]
     if not nodes or any(fits(state, node, vm) for node in nodes):
         return None
@@ -79,12 +75,12 @@ def check_saved(state: CoreState, vm: VmRow) -> Declined | None:
 
 
 def _others(state: CoreState, vm: VmRow) -> set[NodeName]:
-    """The connected nodes of the cluster but the VM's own."""
+    """Return the cluster's connected nodes other than the VM's owner."""
     return {agent.node for agent in state.agents} & state.cache.nodes.keys() - {vm.owner}
 
 
 def check(state: CoreState, node: NodeName, vm: VmRow) -> Declined | None:
-    """Why the VM cannot go on on `node`, as far as its processor is concerned."""
+    """Decline if the processor of `node` cannot run the VM."""
     agent, given = state.agents.at(node), vm.spec.processor
     if agent is None or given is None or can_go_on(given, agent.hello.processor):
         return None
@@ -92,27 +88,27 @@ def check(state: CoreState, node: NodeName, vm: VmRow) -> Declined | None:
     choose = f"choose {' or '.join(there)}, or " if there else ""
     is_saved = vm.spec.saved is not None
     ran = "was saved" if is_saved else "runs"
-    anew = "discard its saved state and start it anew" if is_saved else ""
+    anew = "discard its saved state and cold-start it" if is_saved else ""
     if given.maker is not host.maker:
         message = (
-            f"VM {vm.name} {ran} on a processor by {given.maker.value} and node {node} has one by"
-            f" {host.maker.value} (21502): {choose}{anew or 'turn it off and start it there'}."
+            f"VM {vm.name} {ran} on a processor from {given.maker.value}, but node {node} has one "
+            f"from {host.maker.value} (21502): {choose}{anew or 'turn it off and start it there'}."
         )
     else:
         message = (
-            f"VM {vm.name} uses {', '.join(lacking(given, host))}, which the processor of node"
-            f" {node} lacks (21502): {choose}{anew or 'make it compatible while it is off'}."
+            f"VM {vm.name} uses {', '.join(lacking(given, host))}, which the processor of node "
+            f"{node} lacks (21502): {choose}{anew or 'turn it off and make it compatible'}."
         )
     return Declined(409, "other-processor", message)
 
 
 def check_anywhere(state: CoreState, vm: VmRow) -> Declined | None:
-    """Why the VM can go on nowhere but where it is, if that is for want of a processor."""
+    """Decline if other nodes are connected but none has a processor that can run the VM."""
     others = _others(state, vm)
     if not others or others - without(state, vm.spec):
         return None
     message = (
-        f"No other node that is connected has a processor with all that VM {vm.name} uses (21502):"
-        " start it there anew, or make it compatible while it is off."
+        f"No other connected node has all the processor features that VM {vm.name} uses (21502): "
+        "cold-start it on another node, or turn it off and make it compatible."
     )
     return Declined(409, "other-processor", message)

@@ -1,4 +1,4 @@
-"""Keeps each VM on its way to what its row wants, whatever was lost on the way there."""
+"""The VM reconciler: drives each VM to the desired state in its row, despite lost messages."""
 
 from coordinator.connectivity.agents import Agent
 from coordinator.groups import saving
@@ -27,11 +27,11 @@ from protocol.messages import (
 from protocol.names import Epoch, Incarnation, VmName
 
 ASK_AGAIN_S = 2.0
-"""How long a node may take to show that it was told to start a VM."""
+"""Time allowed for a node to report a VM before the start command is resent."""
 
 
 class Tending:
-    """Compares rows with reports. It repeats orders, which agents take once, and enters plans."""
+    """Compares rows with agent reports, resends idempotent commands and queues plans."""
 
     def __init__(self, context: CoreContext) -> None:
         self._context = context
@@ -40,12 +40,12 @@ class Tending:
         self.transfers = TransferWatch(context)
 
     def begin_anew(self) -> None:
-        """It leads no more: what it saw is old by the time that it leads again."""
+        """Discard all observations after a loss of leadership, as they will be stale."""
         self._starts = Starts()
         self._watching = Watching(self._context.state)
 
     def all(self) -> None:
-        """In the order of their names, which is the order in which they come back."""
+        """Reconcile all VMs in name order, which is also the order in which they restart."""
         self._starts.recount(self._context.state)
         for _, row in sorted(self._context.state.cache.vms.items()):
             self.tend(row)
@@ -82,7 +82,7 @@ class Tending:
             self._end(agent, row, ill)
             self._note_stuck(row, agent)
         elif not agent.has(row.name, row.epoch) and not group_disks.is_ready(state, row):
-            self._watching.forget(row.name)  # its disks come first
+            self._watching.forget(row.name)  # its disks must come online first
         elif not agent.has(row.name, row.epoch) and self._may_ask(agent, row):
             self._start(agent, row)
         elif agent.stands(row.name, row.epoch):
@@ -100,7 +100,7 @@ class Tending:
                 self._context.writer.put(Retry(row.name))
 
     def _leaves(self, row: VmRow) -> bool:
-        """It is to stop where it is: for good, to move, or because its node gives all away."""
+        """Return whether the VM must stop here: it is turned off or moved, or its node stops."""
         if not row.on:
             return True
         cache = self._context.state.cache
@@ -109,7 +109,7 @@ class Tending:
             node is not None and node.stopped
         )
 
-    # ---- health
+    # ---- Health
 
     def _check(self, row: VmRow, agent: Agent) -> None:
         if self._starts.is_queued(row.owner, row.name):
@@ -125,7 +125,7 @@ class Tending:
             self._context.writer.put(Deadlocked(row.name, agent.incarnation, stuck.after_s))
 
     def fail(self, vm: VmName, part: str, reason: str) -> None:
-        """A resource is to be treated as failed; its owner ends it and says so."""
+        """Mark a resource as failed, so that its owner is told to terminate the VM."""
         row = self._context.state.cache.vms.get(vm)
         if row is not None and row.live and row.owner_incarnation is not None:
             self._watching.fell_ill(row, Ill(row.owner_incarnation, row.epoch, part, reason))
@@ -138,7 +138,7 @@ class Tending:
             FailVm(self._context.cluster, state.term, agent.incarnation, row.name, ill.epoch),
         )
 
-    # ---- starting and stopping
+    # ---- Starting and stopping
 
     def _may_ask(self, agent: Agent, row: VmRow) -> bool:
         epoch, at = agent.asked.get(row.name, (None, 0.0))
@@ -155,26 +155,26 @@ class Tending:
         self._context.send(agent, message)
 
     def _save(self, agent: Agent, row: VmRow) -> None:
-        """Writing much memory takes long: only its node knows how long is too long."""
+        """Send a save command. Saving can take long, so only the node applies a timeout."""
         head = self._context.cluster, self._context.state.term, agent.incarnation
         self._context.send(agent, SaveVm(*head, row.name, row.epoch))
 
     def _let_go_on(self, agent: Agent, row: VmRow) -> None:
-        """Its guest stands on memory that was saved: that is written as used, then it goes on."""
+        """Resume a guest restored from saved state, after recording that state as consumed."""
         if row.spec.saved is not None:
             self._context.writer.put(GoOn(row.name, agent.incarnation, row.epoch))
         elif self._may_ask(agent, row):
             self._start(agent, row)
 
     def goes_on(self, vm: VmName) -> None:
-        """It is written that its saved state is used."""
+        """Tell the owner to resume the guest, now that its saved state is recorded as consumed."""
         row = self._context.state.cache.vms[vm]
         agent = self._context.state.agents.living(row.owner, row.owner_incarnation)
         if agent is not None:
             self._start(agent, row)
 
     def discarded(self, vm: VmName) -> None:
-        """Its node removes the file; if it cannot now, what is saved next replaces it."""
+        """Tell the owner to delete the saved state. If it cannot, the next save overwrites it."""
         row = self._context.state.cache.vms[vm]
         agent = self._context.state.agents.at(row.owner)
         if agent is not None and agent.welcomed:
@@ -182,7 +182,7 @@ class Tending:
             self._context.send(agent, DropState(*head, row.name, row.spec))
 
     def _start_next(self, agent: Agent, vm: VmName) -> None:
-        """`vm` is not in flight any more on its node."""
+        """Free the start slot of `vm` and reconcile the next queued VM on that node."""
         after = self._starts.ended(agent.node, vm)
         if after is not None:
             self.named(after)
@@ -194,7 +194,7 @@ class Tending:
         self._context.send(agent, message)
 
     def settled(self, vm: VmName) -> None:
-        """An attempt has closed: its VM's owner has it, though its newest report may be older."""
+        """Delay start commands after a migration closes, as the owner's report may predate it."""
         state = self._context.state
         row = state.cache.vms.get(vm)
         if row is None:
@@ -204,17 +204,17 @@ class Tending:
             owner.asked[vm] = (row.epoch, state.now)
 
     def _moves(self, vm: VmName, incarnation: Incarnation) -> bool:
-        """An attempt that this life takes part in decides what becomes of the VM there."""
+        """Return whether this incarnation is part of an unclosed migration of the VM."""
         return any(
             attempt.vm == vm
             and incarnation in (attempt.source_incarnation, attempt.target_incarnation)
             for attempt in self._context.state.cache.unclosed.values()
         )
 
-    # ---- what agents say
+    # ---- Agent messages
 
     def reported(self, agent: Agent, report: VmReport) -> None:
-        """An agent has this VM: stop what is not its own any more."""
+        """Handle a reported VM: stop it if the agent no longer owns it, and catch up on epochs."""
         row = self._context.state.cache.vms.get(report.vm)
         if row is not None and row.live and row.owner_incarnation == agent.incarnation:
             if report.epoch > row.epoch:
@@ -227,7 +227,7 @@ class Tending:
         self.stop(agent, report.vm, report.epoch)
 
     def started(self, agent: Agent, said: VmStarted) -> bool:
-        """Whether this is news: the VM came online where and as it should."""
+        """Record a start. Return whether it is the first report of a start that was requested."""
         row = self._context.state.cache.vms.get(said.vm)
         if row is None or row.owner_incarnation != agent.incarnation or row.epoch != said.epoch:
             return False

@@ -1,6 +1,6 @@
-"""What a failure leads to: a restart, a move of the whole group, or a group that stays failed.
+"""The restart policy: restart a failed resource, fail its group over, or leave it failed.
 
-Pure: settings, counts and the wall-clock time go in. The names are those of the field.
+A pure function of settings, counters and wall-clock time. Setting names are those of Windows.
 """
 
 import enum
@@ -11,14 +11,14 @@ from coordinator.store.group_rows import GroupRow, ResourceRow
 
 
 class Remedy(enum.Enum):
-    RESTART = "it is started again where it was"
-    FAIL_OVER = "the group goes to the next node"
-    STAY_FAILED = "it stays failed"
+    RESTART = "restart on the same node"
+    FAIL_OVER = "fail over to the next node"
+    STAY_FAILED = "stay failed"
 
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """`group` carries the counts on; `why` says why a group stays failed."""
+    """The chosen remedy, the group with updated counters, and the reason if it stays failed."""
 
     remedy: Remedy
     group: GroupRow
@@ -26,18 +26,18 @@ class Verdict:
 
 
 def failover_limit(group: GroupRow, nodes: int) -> int:
-    """FailoverThreshold; unset it is one less than there are nodes."""
+    """Return FailoverThreshold, which defaults to the node count minus one."""
     threshold = group.number("FailoverThreshold")
     return max(0, nodes - 1) if threshold == NONE else threshold
 
 
 def judge(group: GroupRow, part: str, has_other: bool, nodes: int, wall: float) -> Verdict:
-    """The resource `part` of `group` has failed. `has_other`: another node could take it."""
+    """Decide how to handle a failure of resource `part`. `has_other`: a failover target exists."""
     resource: ResourceRow = getattr(group, part)
     action = resource.number("RestartAction")
     if action == 0:
         failed = replace(group, retry_at=None)
-        return Verdict(Remedy.STAY_FAILED, failed, "RestartAction 0 forbids to start it again")
+        return Verdict(Remedy.STAY_FAILED, failed, "RestartAction 0 does not allow a restart")
     restarts, since = _counted(
         resource.restarts, resource.restarts_since, wall, resource.number("RestartPeriod") / 1000
     )
@@ -45,14 +45,14 @@ def judge(group: GroupRow, part: str, has_other: bool, nodes: int, wall: float) 
         restarted = replace(resource, restarts=restarts + 1, restarts_since=since)
         return Verdict(Remedy.RESTART, _with(group, part, restarted))
     if action == 1:
-        why = "RestartThreshold is used up, and RestartAction 1 forbids to fail the group over"
+        why = "RestartThreshold was reached, and RestartAction 1 does not allow failover"
         return Verdict(Remedy.STAY_FAILED, _failed(group, resource, wall), why)
     failovers, begun = _counted(
         group.failovers, group.failovers_since, wall, group.number("FailoverPeriod") * 3600
     )
     limit = failover_limit(group, nodes)
     if failovers >= limit:
-        why = f"FailoverThreshold, {limit} in {group.number('FailoverPeriod')} h, is used up"
+        why = f"FailoverThreshold ({limit} in {group.number('FailoverPeriod')} h) was reached"
         return Verdict(Remedy.STAY_FAILED, _failed(group, resource, wall), why)
     if not has_other:
         why = "no other node can take it"
@@ -62,7 +62,7 @@ def judge(group: GroupRow, part: str, has_other: bool, nodes: int, wall: float) 
 
 
 def forgiven(group: GroupRow) -> GroupRow:
-    """Each node has the restarts of its own; so has a group that is tried again."""
+    """Reset the restart counters, which apply per node and per retry."""
     return replace(
         group,
         configuration=replace(group.configuration, restarts=0, restarts_since=0.0),
@@ -72,12 +72,12 @@ def forgiven(group: GroupRow) -> GroupRow:
 
 
 def fresh(group: GroupRow) -> GroupRow:
-    """An operator has started it: what failed before is forgotten."""
+    """Reset all failure history, after an operator starts the group."""
     return replace(forgiven(group), failovers=0, failovers_since=0.0, move_to=None, waits_until=0.0)
 
 
 def _counted(count: int, since: float, wall: float, period_s: float) -> tuple[int, float]:
-    """The count of the present period, which begins with what is counted first."""
+    """Return the count and start of the current period, which begins with its first event."""
     if count == 0 or wall - since > period_s:
         return 0, wall
     return count, since
@@ -90,6 +90,6 @@ def _with(group: GroupRow, part: str, resource: ResourceRow) -> GroupRow:
 
 
 def _failed(group: GroupRow, resource: ResourceRow, wall: float) -> GroupRow:
-    """RetryPeriodOnFailure; the largest number means never."""
+    """Schedule a retry after RetryPeriodOnFailure. The maximum value means never."""
     period_ms = resource.number("RetryPeriodOnFailure")
     return replace(group, retry_at=None if period_ms == NONE else wall + period_ms / 1000)

@@ -1,8 +1,8 @@
-"""Saved VMs: a guest's memory goes into a file, and comes out of it once.
+"""Saved state: a guest's memory is written to a file and resumed from it at most once.
 
-The row names the file from when it is whole until a guest is about to go on with it. Until then any
-start may be cut, and the next one has the same memory; from then on nobody starts from it again,
-because the guest's disks go on, too.
+The row refers to the file from when it is complete until a guest is about to resume from it. Before
+that point a start can be interrupted and repeated from the same memory. After it the file must not
+be used again, because the guest's disks move on.
 """
 
 from dataclasses import dataclass, replace
@@ -22,8 +22,10 @@ from protocol.names import Epoch, Incarnation, VmName
 
 
 def goes_by_file(vm: VmRow, group: GroupRow) -> bool:
-    """Whether its memory is saved when it stops. Where an operator has not said so its group's
-    OfflineAction has, if other nodes can read the file.
+    """Return whether the VM's memory is saved when it stops.
+
+    An explicit request wins. Otherwise OfflineAction decides, provided that other nodes can read
+    the file.
     """
     if vm.saves is not None:
         return vm.saves
@@ -33,7 +35,7 @@ def goes_by_file(vm: VmRow, group: GroupRow) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Save(RequestPlan):
-    """The VM shall stand in a file; its owner is told until it says how that went."""
+    """Request a save. The command is repeated until the owner reports the result."""
 
     request: RequestId
     vm: VmName
@@ -55,7 +57,7 @@ class Save(RequestPlan):
 
 def _check_runs(state: CoreState, vm: VmRow) -> Declined | None:
     if not (vm.on and vm.live) or vm.failed:
-        message = f"VM {vm.name} does not run, so there is no memory to save: start it first."
+        message = f"VM {vm.name} is not running, so there is no memory to save: start it first."
         return Declined(409, "vm-off", message)
     if refusal := preconditions.check_at_rest(vm) or preconditions.check_files_rest(vm):
         return refusal
@@ -63,14 +65,14 @@ def _check_runs(state: CoreState, vm: VmRow) -> Declined | None:
     if owner is None:
         return preconditions.source_away(vm)
     if not owner.online_at(vm.name, vm.epoch):
-        message = f"VM {vm.name} is not online yet: wait until it is before you save it."
+        message = f"VM {vm.name} is not online yet: wait until it is Online, then save it."
         return Declined(409, "vm-pending", message)
     return None
 
 
 @dataclass(frozen=True, slots=True)
 class TakeOffline(RequestPlan):
-    """Stop-ClusterGroup: the VM is saved or turned off, as the OfflineAction of its group says."""
+    """Stop-ClusterGroup: save or turn off the VM, according to its OfflineAction."""
 
     request: RequestId
     vm: VmName
@@ -88,10 +90,7 @@ class TakeOffline(RequestPlan):
 
 @dataclass(frozen=True, slots=True)
 class NotSaved(InternalPlan):
-    """The owner's life could not save it, and the guest runs on: so does its group.
-
-    One that has to leave its node is turned off instead.
-    """
+    """Record a failed save. The VM keeps running, or is turned off if its node is stopping."""
 
     vm: VmName
     incarnation: Incarnation
@@ -115,7 +114,7 @@ class NotSaved(InternalPlan):
 
 @dataclass(frozen=True, slots=True)
 class GoOn(InternalPlan):
-    """The memory is back on the owner's life. With this the file is used, and the guest may run."""
+    """Mark the saved state as consumed once the owner has loaded it, so that the guest may run."""
 
     vm: VmName
     incarnation: Incarnation
@@ -126,7 +125,7 @@ class GoOn(InternalPlan):
         if vm is None or vm.spec.saved is None or not _is_at(vm, self.incarnation, self.epoch):
             return None
         if not vm.on or not core_state.in_held_view(vm.owner, self.incarnation):
-            return None  # it is stopped as it stands, and the file still counts
+            return None  # it is stopped before it resumes, so the file stays valid
         row = replace(vm, spec=replace(vm.spec, saved=None))
         log_entry = entries.goes_on(vm.name, vm.owner, vm.epoch)
         return WriteSet(
@@ -140,7 +139,7 @@ def _is_at(vm: VmRow, incarnation: Incarnation, epoch: Epoch) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Discard(RequestPlan):
-    """The saved memory is given up: the VM starts anew the next time."""
+    """Discard the saved state, so that the next start is a cold start."""
 
     request: RequestId
     vm: VmName
@@ -153,7 +152,7 @@ class Discard(RequestPlan):
             message = f"VM {vm.name} has no saved state: there is nothing to discard."
             return Declined(409, "not-saved", message)
         if vm.live or (vm.on and not vm.failed):
-            message = f"VM {vm.name} is going on with its saved state: stop it first."
+            message = f"VM {vm.name} is resuming from its saved state: stop it first."
             return Declined(409, "vm-on", message)
         if refusal := preconditions.check_not_copied(vm):
             return refusal

@@ -1,4 +1,4 @@
-"""At most 32 VMs start on a node at once; the others wait in the order in which they came."""
+"""Limits concurrent VM starts to 32 per node. Further starts wait in a FIFO queue."""
 
 from coordinator.connectivity.agents import Agent
 from coordinator.store.rows import VmRow
@@ -9,7 +9,7 @@ IN_FLIGHT_MAX = 32
 
 
 def is_starting(agent: Agent, row: VmRow) -> bool:
-    """It was told to start, or its memory is being made, and it is not online."""
+    """Return whether the VM was told to start or is allocating memory, and is not online yet."""
     if agent.online_at(row.name, row.epoch):
         return False
     report = agent.vms.get(row.name)
@@ -20,14 +20,14 @@ def is_starting(agent: Agent, row: VmRow) -> bool:
 
 
 class Starts:
-    """Which starts are in flight. Counted anew at each pass, kept up between two."""
+    """Tracks starts in flight: recounted on each full reconciliation, updated in between."""
 
     def __init__(self) -> None:
         self._flying: dict[NodeName, set[VmName]] = {}
         self._queues: dict[NodeName, dict[VmName, None]] = {}
 
     def recount(self, state: CoreState) -> None:
-        """From the rows and reports, so that whatever was missed is right again."""
+        """Rebuild the in-flight sets from rows and reports, which corrects any missed update."""
         self._flying.clear()
         for row in state.cache.vms.values():
             if not (row.live and row.on):
@@ -37,7 +37,7 @@ class Starts:
                 self._flying.setdefault(row.owner, set()).add(row.name)
 
     def may_begin(self, node: NodeName, vm: VmName) -> bool:
-        """Whether `vm` may start on `node` now; if not, it is next when those before it did."""
+        """Take a start slot on `node` and return True, or queue `vm` and return False."""
         flying = self._flying.get(node, set())
         if vm in flying or len(flying) < IN_FLIGHT_MAX:
             self._flying.setdefault(node, set()).add(vm)
@@ -50,7 +50,7 @@ class Starts:
         return vm in self._queues.get(node, {})
 
     def ended(self, node: NodeName, vm: VmName) -> VmName | None:
-        """It is online, or gone: the VM of `node` that may start instead."""
+        """Release the slot of `vm`, and return the next queued VM that may start, if any."""
         flying, queue = self._flying.get(node, set()), self._queues.get(node, {})
         flying.discard(vm)
         queue.pop(vm, None)

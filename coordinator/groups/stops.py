@@ -1,4 +1,4 @@
-"""What is written when a VM has stopped: it was asked for, it is to move, or it has failed."""
+"""Plans that record a VM's stop, retry a failed group, or report a stop that hangs."""
 
 from dataclasses import dataclass, replace
 
@@ -29,9 +29,10 @@ KINDS = {
 
 @dataclass(frozen=True, slots=True)
 class TakeStopped(InternalPlan):
-    """The owner's life has said that, under this epoch, the VM never runs there again.
+    """Record the owner's confirmation that the VM will never run there again at this epoch.
 
-    A `reason` makes it a failure, of the resource `part`. `saved`: its memory is in a file.
+    A non-empty `reason` makes it a failure of resource `part`. `saved` means that the memory is in
+    a file.
     """
 
     vm: VmName
@@ -46,15 +47,16 @@ class TakeStopped(InternalPlan):
         if vm is None or not vm.live or vm.owner_incarnation != self.incarnation:
             return None
         if self.epoch < vm.epoch:
-            # An answer to a stop that was ordered before this start: the VM may run there now.
+            # This confirms a stop from before the current start, so the VM may be running there
+            # now.
             return None
         row, puts, log_entries = released(core_state, vm, "the VM stopped on the source")
         group = core_state.cache.group(vm.name)
         if vm.on and self.reason and group.move_to is None:
             row, more_puts, more_notes = self._failed(core_state, row, group)
         else:
-            # With a wish to run it is on the move, or its node gives its groups away, or it was
-            # started anew before the stop was answered.
+            # If it should still be on, it is being moved, its node is stopping, or it was started
+            # again before the stop was confirmed.
             more_puts = []
             more_notes = [entries.group_offline(vm.name, vm.owner, vm.epoch)]
         if self.saved and vm.saves is not False:
@@ -88,7 +90,8 @@ class TakeStopped(InternalPlan):
             case Remedy.FAIL_OVER:
                 assert other is not None
                 log_entries.append(entries.group_failing_over(vm.name, vm.owner, other))
-                # Given in a transaction of its own, once it is written that nobody has it.
+                # A separate transaction assigns it, after this one has recorded that it is not
+                # live.
                 return vm, group_puts(state, replace(verdict.group, move_to=other)), log_entries
             case Remedy.RESTART if vm.owner in cleaning or not _may_restart(state, vm):
                 return vm, group_puts(state, verdict.group), log_entries
@@ -99,7 +102,7 @@ class TakeStopped(InternalPlan):
 
 
 def _may_restart(state: CoreState, vm: VmRow) -> bool:
-    """In place: its node need not accept other groups (it may be paused), but must stay."""
+    """Return whether the VM may restart in place. Its node may be paused, but not stopping."""
     node, agent = state.cache.nodes.get(vm.owner), state.agents.at(vm.owner)
     return (
         node is not None
@@ -114,7 +117,7 @@ def _may_restart(state: CoreState, vm: VmRow) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Retry(InternalPlan):
-    """RetryPeriodOnFailure is over: the group is tried again, wherever it can be."""
+    """Retry a failed group on any eligible node, after RetryPeriodOnFailure."""
 
     vm: VmName
 
@@ -133,9 +136,9 @@ class Retry(InternalPlan):
 
 @dataclass(frozen=True, slots=True)
 class Deadlocked(InternalPlan):
-    """DeadlockTimeout: the owner does not answer, and until it does nobody else may start the VM.
+    """Report that the owner has not confirmed a stop within DeadlockTimeout.
 
-    Only its own word, or a view that holds without that life, takes the VM from it.
+    The VM cannot start elsewhere until the owner confirms or a view without it is committed.
     """
 
     vm: VmName
@@ -147,8 +150,8 @@ class Deadlocked(InternalPlan):
         if vm is None or not vm.live or vm.owner_incarnation != self.incarnation:
             return None
         reason = (
-            f"node {vm.owner} has not acknowledged its stop for {self.after_s:g} s; it cannot be"
-            f" started elsewhere before it has, or before node {vm.owner} is out of the membership"
+            f"node {vm.owner} has not acknowledged the stop for {self.after_s:g} s; the VM cannot "
+            f"start elsewhere until node {vm.owner} does so or is removed from the membership"
         )
         if vm.waiting == reason:
             return None

@@ -1,4 +1,4 @@
-"""Keeps each export and import on its way: its node is told until it says how that ended."""
+"""Drives exports and imports: repeats the command until the node reports the result."""
 
 from coordinator.connectivity.agents import Agent
 from coordinator.groups.transfers import EndTransfer
@@ -9,7 +9,7 @@ from protocol.messages import CancelTransfer, TransferFiles, TransferProgress, T
 
 
 class TransferWatch:
-    """What it remembers is only what it has said, and how far copies are."""
+    """Holds only resend timers and progress. Everything else is in the rows."""
 
     def __init__(self, context: CoreContext) -> None:
         self._context = context
@@ -20,7 +20,9 @@ class TransferWatch:
         if transfer is None or not transfer.is_open:
             return
         if not state.in_held_view(transfer.node, transfer.incarnation):
-            reason = f"node {transfer.node}, which copied its files, was removed from the cluster"
+            reason = (
+                f"node {transfer.node}, which was copying its files, was removed from the cluster"
+            )
             self._context.writer.put(EndTransfer(vm.name, transfer.number, reason))
             return
         agent = state.agents.living(transfer.node, transfer.incarnation)

@@ -1,5 +1,6 @@
-"""Export and import: the transactions that begin and end a copy of a VM's files to or from a folder
-outside the cluster. The VM is off, or saved, for as long as that lasts.
+"""Plans that start and end VM exports and imports.
+
+The files are copied to or from a folder outside the cluster. The VM stays off or saved meanwhile.
 """
 
 from dataclasses import dataclass, replace
@@ -24,7 +25,7 @@ from protocol.processors import PROCESSORS
 
 
 def _copier(state: CoreState, vm: VmRow) -> Agent | Declined:
-    """The node that has the VM if it can, else any that reaches its files."""
+    """Choose the node that copies: the owner if possible, else any that can reach the files."""
     only = requirements.only_node(state, vm)
     for node in (vm.owner, *sorted(state.cache.nodes)):
         agent = state.agents.at(node)
@@ -32,12 +33,12 @@ def _copier(state: CoreState, vm: VmRow) -> Agent | Declined:
             continue
         if not vm.spec.volumes or requirements.is_reached(state, node, vm.spec):
             return agent
-    message = f"No node that is connected reaches the files of VM {vm.name}: wait until one does."
+    message = f"No connected node can reach the files of VM {vm.name}: wait until one can."
     return Declined(409, "volume-not-reached", message)
 
 
 def _number(state: CoreState) -> int:
-    """That of its first event: never used before, not even for another VM of the same name."""
+    """Return a transfer number that is unique across all VMs: the id of the next event."""
     return state.cache.counter.events + 1
 
 
@@ -48,7 +49,7 @@ def _answer(state: CoreState, vm: VmName) -> dict[str, Any]:
 
 @dataclass(frozen=True, slots=True)
 class Export(RequestPlan):
-    """Everything of a VM that is off goes into a new folder."""
+    """Start copying all files of a VM that is off to a new folder."""
 
     request: RequestId
     vm: VmName
@@ -84,7 +85,7 @@ class Export(RequestPlan):
 
 @dataclass(frozen=True, slots=True)
 class Import(RequestPlan):
-    """A new VM whose files come from `folder`; `saved`: the epoch under which it was saved."""
+    """Create a VM from the files in `folder`. `saved` is the epoch of its saved state, if any."""
 
     request: RequestId
     body: CreateVm
@@ -116,7 +117,7 @@ class Import(RequestPlan):
         return replace(write_set, puts=puts, log_entries=(*write_set.log_entries, log_entry))
 
     def _with_memory(self, row: VmRow) -> VmRow:
-        """What was saved goes on with the processor that it had."""
+        """Attach the imported saved state, with the processor that it was saved on."""
         given = PROCESSORS.get(self.processor)
         if self.saved is None:
             return row
@@ -130,9 +131,7 @@ class Import(RequestPlan):
 
 @dataclass(frozen=True, slots=True)
 class EndTransfer(RequestPlan):
-    """It is over. Of an import that failed nothing is left: its VM goes, too. Without a number the
-    one that is open.
-    """
+    """End a transfer, or the open one if `number` is None. A failed import deletes its VM."""
 
     vm: VmName
     number: int | None
@@ -166,7 +165,7 @@ class EndTransfer(RequestPlan):
         return WriteSet(puts=puts, log_entries=(log_entry,))
 
     def _too_late(self) -> Declined:
-        message = f"VM {self.vm} is neither exported nor imported now: there is nothing to cancel."
+        message = f"VM {self.vm} is not being exported or imported: there is nothing to cancel."
         return Declined(409, "no-transfer", message)
 
     def answer(self, state: CoreState) -> dict[str, Any]:

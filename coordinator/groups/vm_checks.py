@@ -11,25 +11,25 @@ from coordinator.requests import CreateVm, Declined
 from coordinator.storage.vm import files
 from coordinator.txn.state import CoreState
 from protocol.names import PAGE_BYTES, NodeName, NodeState, VmName, VmSpec
-from protocol.units import exact_size
+from protocol.units import exact_size, format_size
 from protocol.workload import check_workload_disks
 
 NAME_PATTERN = re.compile(r"[A-Za-z0-9]([A-Za-z0-9_.-]{0,62}[A-Za-z0-9])?")
-"""Never `.` or `..`, which stand for something else in every path and URL."""
+"""Excludes `.` and `..`, which are special in paths and URLs."""
 
 
 def check_vm_name(vm: VmName) -> Declined | None:
     if NAME_PATTERN.fullmatch(vm):
         return None
     message = (
-        f"{vm!r} is no name for a VM: use 1 to 64 letters, digits, hyphens, underscores and dots,"
-        " with a letter or a digit at either end."
+        f"Invalid VM name {vm!r}: use 1 to 64 letters, digits, hyphens, underscores and dots, "
+        "starting and ending with a letter or digit."
     )
     return Declined(422, "bad-name", message)
 
 
 def check_spec(state: CoreState, spec: VmSpec) -> Declined | None:
-    """Whether any node of this cluster could ever hold it."""
+    """Decline a specification that is invalid or too large for every node of the cluster."""
     size = spec.memory_bytes
     if size <= 0:
         message = f"A VM cannot have {size} bytes of memory: give it at least {PAGE_BYTES}."
@@ -38,22 +38,22 @@ def check_spec(state: CoreState, spec: VmSpec) -> Declined | None:
         below, above = size // PAGE_BYTES * PAGE_BYTES, -(-size // PAGE_BYTES) * PAGE_BYTES
         fitting = f"{below} or {above}" if below else f"{above}"
         message = (
-            f"{size} bytes of memory are no multiple of the page of {PAGE_BYTES} bytes:"
-            f" {fitting} would be."
+            f"A memory size of {size} {'byte' if size == 1 else 'bytes'} is not a multiple of the "
+            f"page size, {PAGE_BYTES} bytes: use {fitting}."
         )
         return Declined(422, "bad-memory", message)
     largest = max((node_memory_bytes(state, node) for node in state.cache.nodes), default=0)
     if size > largest:
         message = (
-            f"No node has {exact_size(size)} of memory; the largest has {exact_size(largest)}:"
-            " ask for no more than that."
+            f"No node has {exact_size(size)} of memory; the largest has {exact_size(largest)}: "
+            "request at most that."
         )
         return Declined(422, "too-large", message)
     work = spec.workload
     if work.rate_bytes_per_s < 0 or not 0 <= work.set_bytes <= size:
         message = (
-            f"The working set of {work.set_bytes} bytes at {work.rate_bytes_per_s} bytes/s does not"
-            f" fit a VM of {size} bytes: the set is 0 to {size} bytes, the rate 0 or more."
+            f"Invalid working set of {work.set_bytes} bytes at {work.rate_bytes_per_s} bytes/s: "
+            f"the set must be 0 to {size} bytes (the VM's memory), and the rate 0 or more."
         )
         return Declined(422, "bad-workload", message)
     if wrong := check_workload_disks(work, tuple(disk.size_bytes for disk in spec.disks)):
@@ -62,7 +62,7 @@ def check_spec(state: CoreState, spec: VmSpec) -> Declined | None:
 
 
 def node_for_new_vm(state: CoreState, body: CreateVm) -> NodeName | Declined:
-    """The node that the operator named or that placement finds."""
+    """Return the requested node or one chosen by placement, or a refusal."""
     size = body.spec.memory_bytes
     if refusal := files.check_volumes(state, body.vm, body.spec, body.start):
         return refusal
@@ -80,7 +80,7 @@ def node_for_new_vm(state: CoreState, body: CreateVm) -> NodeName | Declined:
 
 
 def check_receiving(core_state: CoreState, node: NodeName) -> Declined | None:
-    """Why `node` cannot be given a VM now."""
+    """Return why `node` cannot accept a VM now, or None."""
     if node not in core_state.cache.nodes:
         return unknown_node(core_state, node)
     state = core_state.node_state(node)
@@ -97,12 +97,14 @@ def check_receiving(core_state: CoreState, node: NodeName) -> Declined | None:
 def too_little(state: CoreState, node: NodeName, size: int) -> Declined:
     free = max(0, free_bytes(state, node))
     message = (
-        f"Node {node} has {free} bytes of memory free and {size} are needed:"
-        " choose another node or make room."
+        f"Node {node} has {format_size(free)} of memory free, but {format_size(size)} is needed: "
+        "choose another node or free up memory."
     )
     return Declined(409, "no-memory", message)
 
 
 def no_room(state: CoreState, size: int) -> Declined:
-    message = f"No node that is Up has {size} bytes of memory free: make room or add a node."
+    message = (
+        f"No node that is Up has {format_size(size)} of memory free: free up memory or add a node."
+    )
     return Declined(409, "no-memory", message)

@@ -1,1 +1,6 @@
-"""How a coordinator comes to lead, whom it lets in, and what it does while another leads."""
+"""Leadership: election, taking over, handshake checks and database restore.
+
+Start with `leading.py`, the steps from acquiring a term to leading. `candidacy.py` is the election
+among several coordinators. The `db_*` modules copy the database to the disk witness and restore it
+from there.
+"""

@@ -1,32 +1,32 @@
-"""Which of several coordinators leads: one that holds the lease of the election, for as long.
+"""The leader election state machine: a coordinator leads while it holds the election lease.
 
-The lease only spares the store a quarrel. What makes a second leader harmless is the term that each
-takes from the store, so a clock that is off costs time and never safety.
+The lease only avoids contention for the store. Safety comes from the term that each leader takes
+from the store, so clock errors can cost time but never correctness.
 """
 
 import enum
 from dataclasses import dataclass
 
 LOOK_S = 0.25
-"""How often a follower looks whether the election is open."""
+"""How often a follower checks whether the election is open."""
 
 KEEP_EVERY = 6
-"""So many times within its lease a leader renews it."""
+"""Number of renewals per lease period."""
 
 MARGIN = 0.9
-"""What of the lease a leader uses: it has let go when another may be elected."""
+"""Fraction of the lease that a leader uses, so that it steps down before another can win."""
 
 PATIENCE_FIRST_S = 6.0
 PATIENCE_LAST_S = 60.0
-"""An elected one that no quorum of agents comes to makes room for another, later each time."""
+"""Bounds of the timeout after which a leader without quorum yields. It doubles each time."""
 
 ASIDE_S = 2.0
-"""So long one that has made room leaves the election to the others."""
+"""How long a coordinator that has yielded stays out of the election."""
 
 
 @dataclass(frozen=True, slots=True)
 class Rival:
-    """Who holds the election, and where its API is."""
+    """The name and API address of a coordinator in the election."""
 
     name: str
     api: str
@@ -34,26 +34,26 @@ class Rival:
 
 @dataclass(frozen=True, slots=True)
 class Tick:
-    """Time has passed."""
+    """A timer fired."""
 
 
 @dataclass(frozen=True, slots=True)
 class Looked:
-    """The election is held by `holder`, or open."""
+    """The election is held by `holder`, or is open if that is None."""
 
     holder: Rival | None
 
 
 @dataclass(frozen=True, slots=True)
 class Won:
-    """This one holds the election; its lease was begun not before `asked_at`."""
+    """This coordinator won. Its lease started no earlier than `asked_at`."""
 
     asked_at: float
 
 
 @dataclass(frozen=True, slots=True)
 class NotWon:
-    """Another was first, or nobody knows."""
+    """Another coordinator won, or the outcome is unknown."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,17 +65,17 @@ class Kept:
 
 @dataclass(frozen=True, slots=True)
 class LeaseEnded:
-    """The election's lease is no more."""
+    """The election lease has expired."""
 
 
 @dataclass(frozen=True, slots=True)
 class Deposed:
-    """The store has given a higher term to another."""
+    """The store granted a higher term to another coordinator."""
 
 
 @dataclass(frozen=True, slots=True)
 class Decides:
-    """Whether a quorum follows, so that this one decides."""
+    """This coordinator gained or lost a quorum of agents."""
 
     so: bool
 
@@ -85,53 +85,53 @@ Event = Tick | Looked | Won | NotWon | Kept | LeaseEnded | Deposed | Decides
 
 @dataclass(frozen=True, slots=True)
 class Look:
-    """Read who holds the election. Ends in Looked, or in nothing."""
+    """Read the election holder. Yields HolderObserved, or nothing on failure."""
 
 
 @dataclass(frozen=True, slots=True)
 class Campaign:
-    """Take the election if it is open. Ends in Won or NotWon."""
+    """Try to win an open election. Yields Won or NotWon."""
 
 
 @dataclass(frozen=True, slots=True)
 class Keep:
-    """Renew the lease. Ends in Kept, LeaseEnded, or in nothing."""
+    """Renew the lease. Yields LeaseRenewed, LeaseEnded, or nothing on failure."""
 
 
 @dataclass(frozen=True, slots=True)
 class Lead:
-    """Begin to lead, with a mind that knows nothing yet."""
+    """Start leading with a fresh core."""
 
 
 @dataclass(frozen=True, slots=True)
 class LetGo:
-    """Stop leading at once, whatever is under way, and follow."""
+    """Stop leading immediately, whatever is in progress, and become a follower."""
 
     reason: str
 
 
 @dataclass(frozen=True, slots=True)
 class GiveBack:
-    """End the own lease, so that another need not wait for its end."""
+    """Revoke the lease, so that others need not wait for it to expire."""
 
 
 Action = Look | Campaign | Keep | Lead | LetGo | GiveBack
 
 
 class Standing(enum.Enum):
-    """Where a coordinator stands in the election."""
+    """A coordinator's role in the election."""
 
-    FOLLOWER = "another leads, or nobody"
-    CAMPAIGNING = "it has asked to be elected"
-    ELECTED = "it leads, or tries to"
+    FOLLOWER = "not the leader"
+    CAMPAIGNING = "trying to win the election"
+    ELECTED = "elected"
 
 
 class Candidacy:
-    """The way of one coordinator through the election. Feed it, do what it wants, wake it."""
+    """One coordinator's election state. Call `handle` with events, and with a Tick at `wake_at`."""
 
     def __init__(self, lease_s: float, now: float) -> None:
         if lease_s <= 0:
-            raise ValueError(f"a lease of {lease_s} s ends before it begins")
+            raise ValueError(f"invalid lease of {lease_s} s: it must be positive")
         self.standing = Standing.FOLLOWER
         self.holder: Rival | None = None
         self._lease_s = lease_s
@@ -181,23 +181,25 @@ class Candidacy:
         return (Lead(),)
 
     def _elected(self, event: Event, now: float) -> tuple[Action, ...]:
-        # A process that was frozen wakes with whatever event comes first: the clock goes before it.
+        # A frozen process may wake up with any event, so check for lease expiry first.
         if now >= self._lease_end and not isinstance(event, Kept):
-            return self._follow("its lease of the election has run out", now, aside_s=0.0)
+            return self._follow("its election lease timed out", now, aside_s=0.0)
         match event:
             case LeaseEnded():
-                return self._follow("its lease of the election has ended", now, aside_s=0.0)
+                return self._follow("its election lease was ended by etcd", now, aside_s=0.0)
             case Deposed():
-                return self._follow("the store has given a higher term to another", now, ASIDE_S)
+                return self._follow(
+                    "the store granted a higher term to another coordinator", now, ASIDE_S
+                )
             case Kept(asked_at):
                 self._lease_end = max(self._lease_end, self._end_of(asked_at))
                 if now >= self._lease_end:
-                    return self._follow("its lease of the election has run out", now, aside_s=0.0)
+                    return self._follow("its election lease timed out", now, aside_s=0.0)
             case Decides(so):
                 self._deciding(so, now)
             case Tick() if not self._decides and now >= self._in_vain_at:
                 self._timeout_s = min(2 * self._timeout_s, PATIENCE_LAST_S)
-                return self._follow("no quorum of agents has come", now, ASIDE_S)
+                return self._follow("no quorum of agents connected", now, ASIDE_S)
             case Tick() if now >= self._next_at:
                 self._next_at = now + self._lease_s / KEEP_EVERY
                 return (Keep(),)

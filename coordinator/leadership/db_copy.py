@@ -1,4 +1,4 @@
-"""Keeps the cluster database on the disk witness: a leader gives it to whoever holds the disk."""
+"""Replicates the cluster database to the disk witness, through the node that holds the disk."""
 
 from dataclasses import dataclass
 
@@ -16,15 +16,15 @@ from protocol.messages import CopyKept, KeepCopy
 from protocol.names import Incarnation, WitnessKind
 
 PAUSE_S = 3.0
-"""Between two copies, so that a change of many rows makes one; changed votes do not wait."""
+"""Minimum interval between copies, to batch changes. Vote changes are copied immediately."""
 
 AGAIN_S = 15.0
-"""A copy that was not kept, or not answered for, is given again."""
+"""Delay before resending a copy that failed or was not acknowledged."""
 
 
 @dataclass(frozen=True, slots=True)
 class Mark:
-    """What a copy has of the rows that matter: equal marks, equal rows."""
+    """A fingerprint of the rows that matter in a copy. Equal fingerprints mean equal rows."""
 
     votes: int
     revision: int
@@ -41,18 +41,18 @@ class _Given:
 
 
 class CopyKeeper:
-    """One for each coordinator: to whom it gave which copy, and whether that is on the disk."""
+    """Tracks the last copy sent, its recipient, and whether it reached the disk."""
 
     def __init__(self) -> None:
         self._given: _Given | None = None
         self._failed = False
 
     def forget(self) -> None:
-        """It leads no more, and later under another term."""
+        """Forget the last copy after a loss of leadership."""
         self._given = None
 
     def keep(self, context: CoreContext) -> None:
-        """While leading: give the holder the database if the disk has not this one."""
+        """Send the database to the disk's holder if the copy there is outdated. Leader only."""
         state = context.state
         holder = holder_of_disk(state)
         if holder is None:
@@ -99,14 +99,14 @@ class CopyKeeper:
             given.kept, self._failed = True, False
 
     def _fail(self, context: CoreContext, holder: Agent, reason: str) -> None:
-        """Told once, until a copy is kept again."""
+        """Log the failure, once until a copy succeeds again."""
         if not self._failed:
             context.writer.put(LogEvents((entries.copy_not_kept(holder.node, reason),)))
         self._failed = True
 
 
 def holder_of_disk(state: CoreState) -> Agent | None:
-    """The welcomed agent that holds the disk witness of the newest votes, if these have one."""
+    """Return the welcomed agent that holds the newest vote configuration's disk witness, if any."""
     for config in vote_configs(state)[:1]:
         if config.witness is None or config.witness.kind is not WitnessKind.DISK:
             return None
@@ -118,7 +118,7 @@ def holder_of_disk(state: CoreState) -> Agent | None:
 
 
 def mark_of(cache: StoreCache) -> Mark:
-    """Records of migrations and validations, and the counter, change nobody's right."""
+    """Fingerprint the rows, except attempts, validations and the counter, which grant no rights."""
     matter = [
         revision
         for key, revision in cache.revisions.items()

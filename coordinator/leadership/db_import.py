@@ -1,7 +1,7 @@
-"""The transactions that put a copied database into the store.
+"""The transactions that restore a database copy into the store.
 
-The first says that an import has begun, and the last that it is done, with the rows that make a
-cluster of the others. Whoever finds the store in between leads by nothing of it, and begins anew.
+The first writes an import marker. The last removes it and writes the cluster and view rows. A
+coordinator that finds the marker does not lead from the rows, and restarts the import.
 """
 
 from collections.abc import Iterable, Iterator
@@ -19,18 +19,18 @@ from coordinator.txn.writer import InternalPlan, WriteSet
 from protocol.names import AttemptId
 
 ROWS_MAX = 100
-"""Of one transaction; beside them it has the counter, and a line for the log."""
+"""Maximum rows per transaction, which leaves room for the counter and a log entry."""
 
 BYTES_MAX = 512 * 1024
 LAST = (CLUSTER, VIEW)
 
 Write = tuple[str, dict[str, Any] | None]
-"""A row to write, or without a value one to remove."""
+"""A key with the value to write, or with None to delete the row."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Import(InternalPlan):
-    """One transaction of an import. Only what finds the store as the one before left it goes on."""
+    """One transaction of an import. After the first, each requires the import marker to match."""
 
     snapshot: Snapshot
     writes: tuple[Write, ...]
@@ -70,7 +70,7 @@ class Import(InternalPlan):
 
 
 def imports(store: StoreCache, found: Snapshot) -> Iterator[Import]:
-    """The transactions, in their order: `store` becomes what was found, but for the event log."""
+    """Yield, in order, the plans that replace everything but the event log with the snapshot."""
     rows = rows_of(found.cache)
     del rows[COUNTER]
     gone = store.revisions.keys() - rows.keys() - {COUNTER, IMPORT}
@@ -82,7 +82,7 @@ def imports(store: StoreCache, found: Snapshot) -> Iterator[Import]:
 
 
 def _chunks(writes: Iterable[Write]) -> Iterator[tuple[Write, ...]]:
-    """As many at once as a transaction takes."""
+    """Split the writes into batches that fit in one transaction."""
     chunk: list[Write] = []
     size = 0
     for key, value in writes:

@@ -1,9 +1,8 @@
-"""How a store that is empty or older than what is heard gets the database back from the disk
-witness (docs/decisions/0013-database-on-the-disk-witness.md).
+"""Restores an empty or stale store from the database copy on the disk witness.
 
-A coordinator asks one node after the other what the disk has. What it gets is put back only if it
-is at least as new as all that is heard, and every node that it configures was heard; then nothing
-that was decided after it can be unknown. Anything else is a refusal, as it is without a copy.
+The coordinator asks the nodes for the copy, one at a time. It restores the copy only if it is at
+least as new as everything that the nodes report and all its configured nodes have reported, so that
+no later decision can be missed. Otherwise the coordinator behaves as if there were no copy.
 """
 
 from collections.abc import Callable
@@ -25,16 +24,16 @@ from protocol.messages import CopyOffered, WantCopy
 from protocol.names import ClusterId, Incarnation, Term, WitnessKind, WitnessState
 
 ANSWER_MAX_S = 15.0
-"""How long one node may take to read the disk and to say what is there, before another is asked."""
+"""Time allowed for a node to read and send the copy before the next node is asked."""
 
 Name = tuple[Incarnation, ClusterId, Term, int]
 
 
 class Revival:
-    """One for each coordinator: whom it has asked, what it was told, and what became of it."""
+    """The state of a restore: which nodes were asked, the copy received and the import."""
 
     def __init__(self, context: CoreContext, turn_away: Callable[[Agent], None]) -> None:
-        """`turn_away` takes who has nothing to offer to a store that is empty."""
+        """`reject` is called for agents that have no usable copy for an empty store."""
         self._context = context
         self._turn_away = turn_away
         self._asked: Agent | None = None
@@ -45,20 +44,24 @@ class Revival:
         self._told: LogEntry | None = None
         self.is_importing = False
         self.waits = ""
-        """Why nothing is decided yet, for who asks; empty while nothing waits for a copy."""
+        """Explanation for operators while a restore blocks the coordinator; otherwise empty."""
 
     def begin_anew(self) -> None:
-        """Another term, and all say Hello again: what was told before may be over."""
+        """Discard all progress.
+
+        In a new term agents reconnect, and earlier replies may be stale.
+        """
         self._asked, self._found, self.waits = None, None, ""
         self._tried.clear()
         self._coming.forget()
         self.is_importing = False
 
-    # ---- whether it goes on without
+    # ---- Deciding whether to restore
 
     def holds_back(self, is_forced: bool = False) -> bool:
-        """Whether nothing must be decided by what the store has; asks and imports as need be. Who
-        forces the quorum wants what the store has, unless that is no database at all.
+        """Advance the restore, and return whether it blocks leading from the current rows.
+
+        A forced quorum uses the current rows, unless an import is incomplete.
         """
         state = self._context.state
         if self.is_importing:
@@ -69,8 +72,8 @@ class Revival:
             return False
         if half_done:
             self.waits = (
-                "The database is only in part put back from the disk witness (1561): start nodes"
-                " that reach the disk, or restore the store from a backup."
+                "The database is only partly restored from the disk witness (1561): start nodes "
+                "that can reach the disk, or restore the store from a backup."
             )
         if self._found is None:
             asks = self._asks()
@@ -81,8 +84,8 @@ class Revival:
         match judged(self._context.state, found):
             case Missing(nodes):
                 self.waits = (
-                    "The store is older than the copy of it on the disk witness, which is put"
-                    f" back once all its nodes were heard: start {', '.join(nodes)} (1561)."
+                    "The store is older than its copy on the disk witness, which will be "
+                    f"restored once all nodes have reported: start {', '.join(nodes)} (1561)."
                     if nodes
                     else "No node has read the disk witness yet: wait a moment."
                 )
@@ -91,32 +94,32 @@ class Revival:
                 return True
             case Useless(reason):
                 self._tell(entries.copy_is_useless(reason))
-                self._found = None  # and who was asked is not asked again
+                self._found = None  # the node that sent it is not asked again
                 self._give_up()
                 return False
             case None:
-                self.waits = "The database is being put back from the disk witness: wait a moment."
+                self.waits = "The database is being restored from the disk witness: wait a moment."
                 self.is_importing = True
                 for plan in imports(self._context.state.cache, found):
                     self._context.writer.put(plan)
                 return True
 
     def _tell(self, log_entry: LogEntry) -> None:
-        """Each once; who does not lead writes nothing, and who is asked says it."""
+        """Log an entry, without repeats. Only a leader of an empty store can write it."""
         if log_entry != self._told and self._context.state.cache.cluster is None:
             self._told = log_entry
             self._context.writer.put(LogEvents((log_entry,)))
 
-    # ---- asking
+    # ---- Requesting the copy
 
     def _asks(self) -> bool:
-        """Whether somebody is being asked, or has just been."""
+        """Ask the next node if necessary. Return whether a request is outstanding."""
         context, state = self._context, self._context.state
         asked = self._asked
         if asked is not None:
             self._asked = asked if state.agents.on(asked.link) is asked else None
             if self._asked is None:
-                self._tried.discard(asked.incarnation)  # it may say Hello again
+                self._tried.discard(asked.incarnation)  # it may reconnect
             elif state.now < self._asked_at + ANSWER_MAX_S:
                 return True
             self._asked = None
@@ -125,17 +128,19 @@ class Revival:
             self._give_up()
             return False
         cluster = best.hello.cluster
-        assert cluster is not None, "a candidate belongs to one"
+        assert cluster is not None, "a candidate belongs to a cluster"
         self._asked, self._asked_at = best, state.now
         self._tried.add(best.incarnation)
         self._coming.forget()
         context.send(best, WantCopy(cluster, state.term, best.incarnation))
         if not self.waits:
-            self.waits = f"The coordinator asks {best.node} what the disk witness has: wait."
+            self.waits = (
+                f"The coordinator is reading the disk witness through {best.node}: wait a moment."
+            )
         return True
 
     def offered(self, agent: Agent, offer: CopyOffered) -> None:
-        """A part has come. One that was not asked for, or not of now, is not looked at."""
+        """Handle one part of a copy. Unrequested or outdated parts are ignored."""
         if self._asked is not agent or offer.cluster != agent.hello.cluster:
             return
         if offer.parts == 0:
@@ -153,13 +158,14 @@ class Revival:
             return
         if found.cluster == offer.cluster:
             self._found = found
-            self._context.state.given_up.clear()  # all of that cluster are wanted now
+            self._context.state.given_up.clear()  # all nodes of that cluster are needed now
         if self._context.state.cache.cluster is None:
-            self.holds_back()  # who leads an empty store is not on the way to lead
+            self.holds_back()  # the leader of an empty store is past gathering, so advance here
 
     def _give_up(self) -> None:
-        """Nothing of theirs can be put back: they are turned away, as they are without a copy. An
-        import that was begun is never given up: all are asked again.
+        """Reject the agents that have no usable copy.
+
+        An import that has started is never abandoned: all nodes are asked again instead.
         """
         state = self._context.state
         if state.cache.importing is not None:
@@ -170,20 +176,20 @@ class Revival:
                 state.given_up.add(agent.incarnation)
                 self._turn_away(agent)
 
-    # ---- what came of it
+    # ---- Import results
 
     def is_done(self, plan: Plan) -> bool:
-        """`plan` was written: whether the whole database is in the store now."""
+        """Return whether the committed `plan` completed the import."""
         return isinstance(plan, Import) and plan.is_last
 
     def dropped(self, plan: Plan) -> None:
-        """The store is not what it was when this began."""
+        """Restart if an import plan was dropped, which means that the store has changed."""
         if isinstance(plan, Import):
             self.begin_anew()
 
 
 def is_wanted(state: CoreState) -> bool:
-    """The store is empty, was left in the middle of an import, or is older than what is heard."""
+    """Return whether the store is empty, partly imported, or older than what nodes report."""
     return (
         state.cache.importing is not None
         or state.cache.cluster is None
@@ -192,7 +198,7 @@ def is_wanted(state: CoreState) -> bool:
 
 
 def candidates(state: CoreState, tried: set[Incarnation]) -> list[Agent]:
-    """Who may reach a disk witness of the cluster whose store this is, or may be."""
+    """Return the untried agents that may reach a disk witness with this store's database."""
     cluster = state.cache.cluster
     found = []
     for agent in state.agents:
@@ -212,6 +218,6 @@ def candidates(state: CoreState, tried: set[Incarnation]) -> list[Agent]:
 
 
 def _last_asked(agent: Agent) -> tuple[bool, str]:
-    """Who holds the disk comes first."""
+    """Return a sort key that puts the holder of the disk first."""
     holds = agent.witness is not None and agent.witness.state in HOLDING
     return not holds, agent.node

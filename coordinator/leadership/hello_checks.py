@@ -1,4 +1,4 @@
-"""Who is let in: what must be true of a Hello before anything that it says counts."""
+"""Handshake checks: what a Hello must satisfy before its content is trusted."""
 
 import ipaddress
 
@@ -9,7 +9,7 @@ from protocol.names import WitnessKind
 
 
 def belongs(state: CoreState, hello: Hello) -> bool:
-    """It is a configured node of this cluster; one that was never welcomed does not know it yet."""
+    """Return whether the sender is a configured node. One never welcomed has no cluster id yet."""
     cluster = state.cache.cluster
     return (
         cluster is not None
@@ -19,18 +19,18 @@ def belongs(state: CoreState, hello: Hello) -> bool:
 
 
 def why_turned_away(state: CoreState, hello: Hello) -> str:
-    """Why the node that said this cannot be had as it is; empty if nothing is against it."""
+    """Return the reason to reject a Hello, or an empty string if it is acceptable."""
     if reason := why_unreachable(hello):
         return reason
     cluster = state.cache.cluster
     if may_bring_database(state, hello):
         return ""
     if hello.cluster is not None and (cluster is None or hello.cluster != cluster.id):
-        known = "of none" if cluster is None else f"of cluster {cluster.id}"
+        known = "has no cluster" if cluster is None else f"manages cluster {cluster.id}"
         return (
-            f"Node {hello.node} belongs to cluster {hello.cluster} and this coordinator is"
-            f" {known}: give its agent the address of its own coordinator, or an empty state"
-            " folder."
+            f"Node {hello.node} belongs to cluster {hello.cluster}, but this coordinator {known}: "
+            "start its agent with the address of its own coordinator, or with an empty state "
+            "folder."
         )
     if hello.cluster is not None and not belongs(state, hello):
         return f"Node {hello.node} is not configured in this cluster: join it first."
@@ -38,8 +38,9 @@ def why_turned_away(state: CoreState, hello: Hello) -> str:
 
 
 def may_bring_database(state: CoreState, hello: Hello) -> bool:
-    """The store is empty, and this node is of a cluster whose disk witness has a copy of its own:
-    it is not turned away before it was asked for that.
+    """Return whether the store is empty and the node's disk witness may have a database copy.
+
+    Such a node is not rejected until it has been asked for the copy.
     """
     witness = None if hello.votes is None else hello.votes.witness
     return (
@@ -53,8 +54,10 @@ def may_bring_database(state: CoreState, hello: Hello) -> bool:
 
 
 def turned_away(state: CoreState, hello: Hello, reason: str) -> Evicted | TurnedAway:
-    """What it is told: one that was evicted while it was away, or whose cluster was removed, is to
-    forget the cluster.
+    """Return the rejection message.
+
+    A node that was evicted while offline, or whose cluster was removed, is told to forget the
+    cluster.
     """
     cluster = state.cache.cluster
     if hello.cluster is not None and hello.cluster in state.cache.gone_clusters:
@@ -70,19 +73,19 @@ def turned_away(state: CoreState, hello: Hello, reason: str) -> Evicted | Turned
 
 
 def why_unreachable(hello: Hello) -> str:
-    """Why nobody could ever reach this node where it says it is; known without any row."""
+    """Return why the node's endpoint is invalid, or an empty string. Needs no rows."""
     endpoint = hello.endpoint
     for network, address in endpoint.addresses:
         if not _is_address(address):
             return (
-                f"Node {hello.node} says that it is reached at {address!r} on {network}: the IPv4"
-                " address of one machine is wanted, so check its agent's networks."
+                f"Node {hello.node} advertises {address!r} on {network}, which is not a unicast "
+                "IPv4 address: check its agent's networks."
             )
     for port in (endpoint.heartbeat_port, endpoint.migration_port):
         if not 1 <= port <= 65535:
             return (
-                f"Node {hello.node} says that it listens on port {port}: 1 to 65535 are ports, so"
-                " check its agent's."
+                f"Node {hello.node} advertises port {port}, which is outside 1 to 65535: check "
+                "its agent's ports."
             )
     return ""
 
@@ -96,12 +99,12 @@ def _is_address(text: str) -> bool:
 
 
 def newest_index(state: CoreState) -> int:
-    """The newest vote configuration that the store has, or anybody believable has told of."""
+    """Return the highest vote configuration index in the store or in a trusted report."""
     return max([state.highest_index, *(config.index for config in vote_configs(state))])
 
 
 def witness_can_be(state: CoreState, status: WitnessStatus | None) -> bool:
-    """What a node has read in the witness is believed as far as its own numbers would be."""
+    """Return whether the numbers that a node read from the witness are within `LEAP_MAX`."""
     row = state.cache.view
     view = max(state.highest_view, 0 if row is None else row.view.number)
     return status is None or (
@@ -123,8 +126,7 @@ def _why_unbelievable(state: CoreState, hello: Hello) -> str:
     ):
         if told > known + LEAP_MAX:
             return (
-                f"Node {hello.node} tells of {word} {told}, and here {known} is the newest: no"
-                " leader of this cluster came so far, so start its agent with an empty state"
-                " folder."
+                f"Node {hello.node} reports {word} {told}, which is implausibly far above the "
+                f"latest here, {known}: start its agent with an empty state folder."
             )
     return ""

@@ -1,10 +1,12 @@
-"""How a coordinator comes to lead, and how it stops.
+"""The steps by which a coordinator becomes the leader, and by which it resigns.
 
-It takes a term, reads the rows, and hears agents of a quorum before it decides anything, so that it
-starts above every term, view and epoch that they have seen. Where only the witness's vote is
-missing it asks for that; where the store is older than what it hears, a quorum is not enough. A
-leader that a quorum does not answer for a lease resigns: it asks the store whether its term still
-stands, and begins again if so.
+It takes a term, reads the rows, and waits for a quorum of agents before it decides anything, so
+that it starts above every term, view and epoch that they have seen. If only the witness's vote is
+missing, it asks a node to arbitrate. If the store is stale, a quorum is not enough: all nodes must
+report.
+
+A leader that has no response from a quorum for a lease period resigns. It then checks whether its
+term is still current and, if so, starts over.
 """
 
 import enum
@@ -32,32 +34,33 @@ from coordinator.txn.context import CoreContext
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, WriteSet
 from protocol.names import NodeName, Term
+from protocol.units import plural
 
 RETRY_S = 0.2
 
 
 @dataclass(frozen=True, slots=True)
 class CheckTerm(InternalPlan):
-    """Writes nothing: a leader that has nothing to write would never hear that another leads."""
+    """An empty transaction, by which an idle leader finds out that it has been deposed."""
 
     def prepare(self, core_state: CoreState) -> WriteSet:
         return WriteSet()
 
 
 class Phase(enum.Enum):
-    """Where a coordinator stands on its way to lead."""
+    """A coordinator's progress towards leadership."""
 
-    IDLE = "it has not begun"
-    CHECKING = "it has resigned and asks whether its term still stands"
-    TAKING = "it asks the store for a term"
-    READING = "it reads the rows"
-    GATHERING = "it waits for agents of a quorum"
-    LEADING = "it decides"
-    DEPOSED = "another coordinator leads: it never decides anything again"
+    IDLE = "not started"
+    CHECKING = "resigned; checking whether its term is still current"
+    TAKING = "acquiring a term"
+    READING = "reading the rows"
+    GATHERING = "waiting for a quorum of agents"
+    LEADING = "leading"
+    DEPOSED = "deposed by another coordinator"
 
 
 class Leading:
-    """The way of one coordinator to lead. What follows from leading is the core's business."""
+    """The state machine for acquiring leadership. The core does the work of a leader."""
 
     def __init__(self) -> None:
         self.phase = Phase.IDLE
@@ -67,10 +70,12 @@ class Leading:
         self._cache = StoreCache()
         self.witness = WitnessWatch()
         self.ask_at = float("inf")
-        """While gathering: when to look whether another node is to be asked for the witness."""
+        """While gathering: when to consider asking another node to arbitrate for the witness."""
 
         self.force: Force | None = None
-        """What an operator has sworn, until it is the first thing that is written."""
+        """A confirmed request to force quorum, held until it becomes the first write of the
+        term.
+        """
 
     @property
     def leads(self) -> bool:
@@ -78,7 +83,7 @@ class Leading:
 
     @property
     def may_look(self) -> bool:
-        """It has read the rows, and may find them wanting."""
+        """Whether the rows have been read and the coordinator is waiting for agents."""
         return self.phase is Phase.GATHERING
 
     def take_term(self, context: CoreContext, at_least: int) -> None:
@@ -90,7 +95,7 @@ class Leading:
         context.out.append(TakeTerm(work, self._at_least))
 
     def check_term(self, context: CoreContext, at_least: int) -> None:
-        """Resign: an empty transaction says whether the term still stands."""
+        """Resign, and send an empty transaction to check whether the term is still current."""
         self.phase = Phase.CHECKING
         self._at_least = at_least
         work = context.new_work()
@@ -105,7 +110,7 @@ class Leading:
             case StaleTerm():
                 self.depose()
             case _ if self.phase is Phase.GATHERING:
-                return  # it is asked again in a while
+                return  # the check is repeated periodically
             case Applied():
                 self.take_term(context, self._at_least)
             case _:
@@ -136,7 +141,7 @@ class Leading:
             self.retry_at = context.state.now + context.state.cache.timing.support_s
 
     def store_failed(self, work: WorkId, context: CoreContext) -> None:
-        """A term or rows could not be had: the whole step is tried again a little later."""
+        """Schedule a retry of the whole step after a failed term acquisition or read."""
         if work in self._works:
             self._works.clear()
             self.retry_at = context.state.now + RETRY_S
@@ -157,14 +162,19 @@ class Leading:
                 self.retry_at = float("inf")
 
     def _ask_whether_still_first(self, context: CoreContext) -> None:
-        """Agents that wait here in vain may be the quorum that another coordinator needs."""
+        """Check the term, because agents waiting here may be the quorum that a newer leader
+        needs.
+        """
         work = context.new_work()
         self._works = {work: ""}
         self.retry_at = context.state.now + context.state.cache.timing.support_s
         context.out.append(Transact(work, Txn(int(context.state.term))))
 
     def gathered(self, context: CoreContext) -> bool:
-        """Whether enough was heard to lead; a term not above all that was heard is given up."""
+        """Become the leader if enough agents have reported, and return whether that happened.
+
+        If an agent has seen this term or a later one, take a higher term first.
+        """
         self.ask_at = float("inf")
         if self.phase is not Phase.GATHERING:
             return False
@@ -185,7 +195,7 @@ class Leading:
         return True
 
     def _witness_at_hand(self, context: CoreContext, forming: set[NodeName]) -> bool:
-        """Where only the witness is missing, one node after the other is asked to take it."""
+        """Return whether the nodes have quorum. If not, ask one in turn to acquire the witness."""
         state = context.state
         if have_quorum(state, forming):
             return True
@@ -201,7 +211,7 @@ class Leading:
 
 
 def configured_heard(state: CoreState) -> set[NodeName]:
-    """Configured nodes whose agents are connected and say what can be true."""
+    """Return the configured nodes that are connected with an acceptable Hello."""
     return {
         agent.node
         for agent in state.agents
@@ -211,7 +221,10 @@ def configured_heard(state: CoreState) -> set[NodeName]:
 
 
 def may_form(state: CoreState) -> set[NodeName]:
-    """Those whose votes count before there is a leader: not who was told to join only."""
+    """Return the nodes whose votes count before there is a leader.
+
+    A node started with PreventQuorum counts only if it is already a member.
+    """
     held = state.held
     members = set() if held is None else {member.incarnation for member in held.members}
     return {
@@ -223,10 +236,10 @@ def may_form(state: CoreState) -> set[NodeName]:
 
 
 def answering_since(state: CoreState) -> float:
-    """Since when a quorum answers without a pause longer than this; inf without a cluster.
+    """Return when a quorum last responded, or infinity if there is no cluster.
 
-    Quorums of all configurations that have a say: where the one that is to hold has lost its own,
-    no view ever holds, and only who does not lead can be made to go on by force.
+    Every active vote configuration needs a quorum. If the pending one has lost it, no view can be
+    committed, and the leader must resign because only a non-leader accepts a forced quorum.
     """
     heard_at = state.agents.heard_at()
     since = [
@@ -237,7 +250,7 @@ def answering_since(state: CoreState) -> float:
 
 
 def start_above_all(context: CoreContext) -> None:
-    """Above every view, vote configuration and epoch that was told of."""
+    """Queue plans that raise the view, vote index and epochs above all reported values."""
     state = context.state
     staleness.learn_numbers(state)
     heard = configured_heard(state)
@@ -264,28 +277,29 @@ def quorum_lost(state: CoreState) -> entries.LogEntry:
 
 
 def waiting_for(phase: Phase, state: CoreState, copy_waits: str = "") -> str:
-    """Why nothing can be decided now, and what would change that. `copy_waits`: what is to become
-    of a copy of the database comes first.
+    """Explain why requests are declined, and what would help.
+
+    `restore_message` takes precedence.
     """
     if phase is Phase.DEPOSED:
-        return "Another coordinator leads this cluster: ask that one."
+        return "Another coordinator leads this cluster: send the request there."
     if phase is not Phase.GATHERING:
-        return "The coordinator is starting and does not lead yet: ask again in a moment."
+        return "The coordinator is starting and is not the leader yet: retry in a moment."
     if copy_waits:
         return copy_waits
     heard = may_form(state)
     if missing := staleness.missing(state):
         return (
-            "The store is older than what nodes or the witness remember, as if it had been put back"
-            " from a backup. Nothing is decided before every node was heard: start"
-            f" {', '.join(missing)}, or force the quorum if they are gone for good (1561)."
+            "The store is older than the state on the nodes or the witness, probably because it "
+            "was restored from a backup. All nodes must report before the cluster can continue: "
+            f"start {', '.join(missing)}, or force quorum if they are permanently lost (1561)."
         )
     short = []
     for config in vote_configs(state):
         held = with_witness(state, config, heard)
         votes = majority.votes_of(config, heard, held)
-        told = f"{votes} votes are heard and {config.needed} are needed"
+        told = f"{plural(votes, 'vote')} present, {config.needed} needed"
         if config.witness is not None and config.witness_votes and not held:
             told += f", and none of these nodes holds the witness {config.witness.name}"
         short.append(told)
-    return f"There is no quorum: {' and '.join(short)}. Start more nodes or mend their networks."
+    return f"There is no quorum: {'; '.join(short)}. Start more nodes or repair their networks."

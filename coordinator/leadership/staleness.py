@@ -1,8 +1,8 @@
-"""Whether the store is older than what nodes and the witness remember (event 1561).
+"""Detects a store that is older than the state on the nodes or the witness (event 1561).
 
-Every view and vote configuration is written before anybody is shown it. So a number above the
-store's own means that the store was put back from a backup. Then a quorum of nodes is not enough to
-start above everything: who is missing may live by what the store has lost.
+Views and vote configurations are stored before they are sent, so a reported number above the
+store's means that the store was restored from a backup. A quorum is then not enough to start
+safely, because an absent node may be acting on state that the store has lost.
 """
 
 from coordinator.connectivity.agents import Agent
@@ -13,7 +13,7 @@ from protocol.names import NodeName, ViewNumber
 
 
 def learn_numbers(state: CoreState) -> None:
-    """Remember the newest numbers that configured nodes tell of; what follows starts above them."""
+    """Record the highest numbers that configured nodes report, so that new ones exceed them."""
     for agent in state.agents:
         if hello_checks.belongs(state, agent.hello) and not hello_checks.why_turned_away(
             state, agent.hello
@@ -24,7 +24,7 @@ def learn_numbers(state: CoreState) -> None:
 
 
 def told_by(agent: Agent) -> tuple[ViewNumber, int]:
-    """The newest view and vote configuration that a node knows of, or has read in the witness."""
+    """Return the newest view and vote index that the node knows or has read from the witness."""
     votes, witness = agent.hello.votes, agent.witness
     view, index = agent.hello.view, 0 if votes is None else votes.index
     if witness is None:
@@ -33,7 +33,7 @@ def told_by(agent: Agent) -> tuple[ViewNumber, int]:
 
 
 def knows_more(state: CoreState, agent: Agent) -> bool:
-    """It tells of a view or a vote configuration that the store has never heard of."""
+    """Return whether the agent reports a view or vote configuration newer than the store's."""
     row = state.cache.view
     if row is None:
         return False
@@ -46,13 +46,13 @@ def knows_more(state: CoreState, agent: Agent) -> bool:
 
 
 def unheard(state: CoreState) -> tuple[NodeName, ...]:
-    """Configured nodes that have not said what they know."""
+    """Return the configured nodes that are not connected."""
     told = {agent.node for agent in state.agents}
     return tuple(sorted(node for node in state.cache.nodes if node not in told))
 
 
 def missing(state: CoreState) -> tuple[NodeName, ...]:
-    """Who must be heard before anybody leads on a store that is stale; nobody if it is not."""
+    """Return the nodes that must report before leading on a stale store. Empty if not stale."""
     if any(knows_more(state, agent) for agent in state.agents):
         return unheard(state)
     return ()

@@ -1,1 +1,4 @@
-"""Cluster membership: views, and adding, pausing, stopping and evicting nodes."""
+"""Cluster membership: views, and adding, pausing, stopping and evicting nodes.
+
+Start with `views.py`, which computes and commits views from the connectivity in `links.py`.
+"""

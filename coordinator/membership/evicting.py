@@ -1,4 +1,4 @@
-"""Remove-ClusterNode: a node and its vote go for good, and the node is told when it can be."""
+"""Remove-ClusterNode: permanently remove a node and its vote."""
 
 import math
 from dataclasses import dataclass, replace
@@ -20,7 +20,7 @@ from protocol.names import NodeName, NodeState, View
 
 @dataclass(frozen=True, slots=True)
 class Evict(RequestPlan):
-    """The node's row and vote go, and a view without it comes, all in one transaction."""
+    """Delete the node's row and vote and write a view without it, in one transaction."""
 
     request: RequestId
     node: NodeName
@@ -61,12 +61,12 @@ class Evict(RequestPlan):
 
 
 def check_evictable(state: CoreState, node: NodeName) -> Declined | None:
-    """Why `node` cannot be evicted now; what would help first comes first."""
+    """Return why `node` cannot be evicted now, or None. The first obstacle to fix comes first."""
     row, cache = state.cache.view, state.cache
     if row is None or node not in cache.nodes:
         return preconditions.unknown_node(state, node)
     if len(cache.nodes) == 1:
-        message = f"Node {node} is the last of the cluster (5939): remove the cluster instead."
+        message = f"Node {node} is the last node of the cluster (5939): remove the cluster instead."
         return Declined(409, "last-node", message)
     running = sorted(vm.name for vm in cache.vms.values() if vm.owner == node and vm.live)
     if running and state.node_state(node) is not NodeState.DOWN:
@@ -75,13 +75,13 @@ def check_evictable(state: CoreState, node: NodeName) -> Declined | None:
     if refusal := preconditions.check_idle(state, node):
         return refusal
     if not row.holds or state.now < state.calm_until:
-        message = "The membership is changing just now: ask again in some seconds."
+        message = "The membership is changing: retry in a few seconds."
         return Declined(409, "view-pending", message)
     return assignment.would_lose_quorum(state, node, evict=True)
 
 
 def _inherited(state: CoreState, node: NodeName) -> list[VmRow]:
-    """VMs that are off on the node belong to another from now on."""
+    """Return the node's VMs that are not live, each reassigned to another node."""
     others = sorted(state.cache.nodes.keys() - {node})
     return [
         replace(vm, owner=best_node(state, vm.spec.memory_bytes, avoid={node}) or others[0])
@@ -91,21 +91,20 @@ def _inherited(state: CoreState, node: NodeName) -> list[VmRow]:
 
 
 def check_delay(state: CoreState, node: NodeName) -> Declined | None:
-    """Why a node that was evicted cannot be added yet (AddEvictDelay)."""
+    """Decline to add a node that was evicted less than AddEvictDelay ago."""
     row = state.cache.evicted.get(node)
     if row is None:
         return None
     delay_s = properties.number(state.cache, "AddEvictDelay")
     waited_s = state.wall - row.at
     if row.term != state.term:
-        # The wall clock may be behind that of the coordinator which evicted it, or was set back:
-        # the time for which this one leads has passed by any clock.
+        # The wall clock may lag that of the evicting coordinator, or may have been set back. The
+        # time spent leading is a lower bound on any clock.
         waited_s = max(waited_s, state.now - state.led_at)
     left_s = delay_s - waited_s
     if left_s <= 0:
         return None
     message = (
-        f"Node {node} was evicted and may be added again in {math.ceil(left_s)} s (AddEvictDelay):"
-        " ask again then."
+        f"Node {node} was recently evicted (AddEvictDelay): add it again in {math.ceil(left_s)} s."
     )
     return Declined(409, "evict-delay", message)

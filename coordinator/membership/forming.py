@@ -1,4 +1,4 @@
-"""Forming a cluster, and taking a node into it: rows, votes and a view, or nothing of it."""
+"""Plans that form a cluster or add a node. Each writes rows, votes and a view atomically."""
 
 from dataclasses import dataclass
 
@@ -28,7 +28,7 @@ from protocol.names import NodeName, Personality, QuorumMode, View, Witness
 
 @dataclass(frozen=True, slots=True)
 class Form(RequestPlan):
-    """New-Cluster: the cluster, its nodes and its first view, or nothing of it."""
+    """New-Cluster: create the cluster, its nodes and its first view."""
 
     request: RequestId
     body: FormCluster
@@ -74,10 +74,12 @@ class Form(RequestPlan):
     def _refusal(self, state: CoreState) -> Declined | None:
         known = state.cache.cluster
         if known is not None:
-            message = f"This coordinator leads the cluster {known.name} already: join nodes to it."
+            message = (
+                f"This coordinator already leads cluster {known.name}: join nodes to it instead."
+            )
             return Declined(409, "cluster-exists", message)
         if state.cache.importing is not None:
-            message = "A cluster's database is being put back into this store: wait until it is."
+            message = "A cluster database is being restored into this store: wait for it to finish."
             return Declined(409, "database-returns", message)
         if refusal := state.neighbours.why_named(self.body.name):
             return refusal
@@ -88,8 +90,8 @@ class Form(RequestPlan):
         timing = self.body.timing
         if timing.delay_s <= 0 or timing.threshold < 1 or not 0 <= timing.drift_rate < 0.5:
             message = (
-                "The timing is off: the delay must be above 0, the threshold at least 1"
-                " and the drift rate 0 to 0.5."
+                "Invalid timing: the delay must be above 0, the threshold at least 1, and the "
+                "drift rate from 0 to below 0.5."
             )
             return Declined(422, "bad-timing", message)
         for name in names:
@@ -106,7 +108,7 @@ class Form(RequestPlan):
 
 
 def _mode_of(body: FormCluster) -> tuple[QuorumMode, Witness | None]:
-    """What was asked for, or else what fits; a witness that is not needed then is left alone."""
+    """Return the requested mode and witness, or the default mode and the witness if it uses one."""
     if body.mode is not None:
         return body.mode, body.witness
     mode = default_mode(len(body.nodes), None if body.witness is None else body.witness.kind)
@@ -115,7 +117,7 @@ def _mode_of(body: FormCluster) -> tuple[QuorumMode, Witness | None]:
 
 @dataclass(frozen=True, slots=True)
 class Join(RequestPlan):
-    """Add-ClusterNode: the node's row, and a view with it and its vote."""
+    """Add-ClusterNode: write the node's row, and a view that includes it and its vote."""
 
     request: RequestId
     node: NodeName
@@ -127,7 +129,7 @@ class Join(RequestPlan):
             message = "There is no cluster to join: form one first."
             return Declined(409, "no-cluster", message)
         if self.node in core_state.cache.nodes:
-            message = f"Node {self.node} belongs to this cluster already: join another one."
+            message = f"Node {self.node} already belongs to this cluster."
             return Declined(409, "node-exists", message)
         if refusal := check_available(core_state, self.node) or check_delay(core_state, self.node):
             return refusal
@@ -170,9 +172,9 @@ class Join(RequestPlan):
 
 
 def check_available(state: CoreState, node: NodeName) -> Declined | None:
-    """Why `node` cannot be taken into a cluster now."""
+    """Return why `node` cannot be added to a cluster now, or None."""
     if (cluster := state.neighbours.nodes.get(node)) is not None:
-        message = f"Node {node} belongs to the cluster {cluster}: remove it from there first."
+        message = f"Node {node} belongs to cluster {cluster}: evict it from there first."
         return Declined(409, "node-taken", message)
     agent = state.agents.at(node)
     if agent is None:
@@ -188,8 +190,8 @@ def check_available(state: CoreState, node: NodeName) -> Declined | None:
         return Declined(409, "feature-missing", reason)
     if not is_reachable(state, agent):
         message = (
-            f"Node {node} is only on networks of role 0 (code 1569), where nobody would hear it:"
-            " connect it to a network of the cluster."
+            f"Node {node} is only on networks with role 0, which carry no heartbeats (code 1569): "
+            "connect it to a cluster network."
         )
         return Declined(409, "no-cluster-network", message)
     return None

@@ -1,4 +1,4 @@
-"""How nodes are set up: who can be of a cluster, and changes that operators wait for."""
+"""Node installations: checks for the clustering feature, and requests to change the setup."""
 
 from dataclasses import dataclass
 
@@ -14,24 +14,24 @@ from protocol.messages import ChangeInstallation, InstallationChanged
 from protocol.names import ClusterId, Incarnation, NodeName
 
 CHANGE_MAX_S = 25.0
-"""So long a node may take to have it on its disk."""
+"""Time allowed for a node to persist a change and confirm it."""
 
 
 def why_unfit(node: NodeName, installation: Installation) -> str:
-    """Why no cluster can have a node that is set up like this; empty if one can."""
+    """Return why this installation cannot be in a cluster, or an empty string."""
     if installation.clustering:
         return ""
     lacks = f"The Failover Clustering feature is not installed on node {node}"
     if not installation.edition.can_cluster:
         return (
-            f"{lacks}, and {installation.edition.full_name} has none: take a node with Hyper-V "
-            "Server, Enterprise or Datacenter."
+            f"{lacks}, and {installation.edition.full_name} does not offer it: use a node with "
+            "Hyper-V Server, Enterprise or Datacenter."
         )
     return f"{lacks}: install it with hvlab sconfig {node}, entry 11."
 
 
 def why_unchanged(state: CoreState, body: SetInstallation) -> Declined | None:
-    """Why a node cannot be set up as somebody wants it."""
+    """Return why the requested change is not possible, or None."""
     node, agent = body.node, state.agents.at(body.node)
     if agent is None:
         message = f"Node {node} is not connected: start its agent, or check its name."
@@ -39,14 +39,14 @@ def why_unchanged(state: CoreState, body: SetInstallation) -> Declined | None:
     edition = agent.installation.edition
     if body.clustering and not edition.can_cluster:
         message = (
-            f"Node {node} runs {edition.full_name}, which has no Failover Clustering feature: "
-            "Hyper-V Server, Enterprise and Datacenter have it."
+            f"Node {node} runs {edition.full_name}, which has no Failover Clustering feature: use "
+            "Hyper-V Server, Enterprise or Datacenter."
         )
         return Declined(409, "no-such-feature", message)
     is_member = node in state.cache.nodes or agent.hello.cluster is not None
     if body.clustering is False and is_member:
         message = (
-            f"Node {node} belongs to a cluster, which needs the Failover Clustering feature there: "
+            f"Node {node} belongs to a cluster, which requires the Failover Clustering feature: "
             "evict the node first."
         )
         return Declined(409, "node-in-cluster", message)
@@ -55,9 +55,7 @@ def why_unchanged(state: CoreState, body: SetInstallation) -> Declined | None:
 
 @dataclass(frozen=True, slots=True)
 class Install(RequestPlan):
-    """Writes nothing: the node itself keeps how it is set up. That the store takes it shows that
-    this coordinator leads still.
-    """
+    """An empty transaction that confirms leadership. The node stores its own installation."""
 
     request: RequestId
     body: SetInstallation
@@ -74,7 +72,7 @@ class _Asked:
 
 
 class Installations:
-    """Nodes are told, and who asked is answered when they have it on their disks."""
+    """Sends installation changes to nodes, and responds once they have persisted them."""
 
     def __init__(self, context: CoreContext) -> None:
         self._context = context
@@ -82,13 +80,14 @@ class Installations:
         self._last = 0
 
     def begin(self, plan: Install) -> None:
-        """A node obeys in the order in which it is told, so what it is told counts from now on: it
-        will be so before the node hears that it has joined a cluster.
+        """Send the change and treat it as effective at once.
+
+        A node applies commands in order, so the change takes effect before any later Welcome.
         """
         state, body = self._context.state, plan.body
         agent = state.agents.at(body.node)
         if agent is None:
-            self._context.answer(plan.request, Unknown(f"Node {body.node} is gone: ask again."))
+            self._context.answer(plan.request, Unknown(f"Node {body.node} disconnected: retry."))
             return
         self._last += 1
         self._asked[self._last] = _Asked(plan.request, agent.incarnation, state.now + CHANGE_MAX_S)
@@ -112,18 +111,24 @@ class Installations:
             self._context.writer.put(LogEvents((log_entry,)))
 
     def tick(self) -> None:
-        """Whoever is silent for too long, or gone, is not waited for."""
+        """Time out requests whose node has disconnected or not responded."""
         state = self._context.state
         lives = {agent.incarnation for agent in state.agents}
         for number, asked in list(self._asked.items()):
             if state.now >= asked.until or asked.life not in lives:
                 del self._asked[number]
-                message = "The node has not answered, and may have done it: look again."
+                message = (
+                    "The node did not respond, but may have applied the change: check its settings."
+                )
                 self._context.answer(asked.request, Unknown(message))
 
     def give_up(self) -> None:
         for asked in self._asked.values():
             self._context.answer(
-                asked.request, Unknown("The coordinator stopped leading: look again.")
+                asked.request,
+                Unknown(
+                    "The coordinator lost leadership, but the node may have applied the change: "
+                    "check its settings."
+                ),
             )
         self._asked.clear()

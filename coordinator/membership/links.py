@@ -1,4 +1,4 @@
-"""Who hears whom, as the connected members report it: what a regroup is made from."""
+"""Builds the connectivity graph for regroup from the members' route reports."""
 
 from collections.abc import Set
 
@@ -10,7 +10,7 @@ from protocol.names import Member, NetworkName, NodeName, Timing, VoteConfig
 
 
 def regrouped(state: CoreState, gone: Set[NodeName]) -> frozenset[NodeName]:
-    """Who of the newest view has to go because links are broken, beside those who are `gone`."""
+    """Advance the regroup. Return the members, besides `gone`, to remove for broken links."""
     row = state.cache.view
     assert row is not None
     members = tuple(member for member in row.view.members if member.node not in gone)
@@ -18,7 +18,7 @@ def regrouped(state: CoreState, gone: Set[NodeName]) -> frozenset[NodeName]:
         return state.regroup.rest(state.now)
 
     def quorate(nodes: Set[NodeName]) -> bool:
-        """Only who is heard can acknowledge, so only their votes make a view hold."""
+        """Count only responsive nodes, since only they can acknowledge a view."""
         heard = {node for node in nodes if not state.silent(node)}
         return arbitration.have_quorum(state, heard)
 
@@ -35,7 +35,7 @@ def pattern_of(state: CoreState, members: tuple[Member, ...]) -> Pattern:
 
 
 def links_of(state: CoreState, members: tuple[Member, ...]) -> tuple[int, ...]:
-    """A link is whole while one network carries it, as seen by both ends that can be heard."""
+    """Return each member's link mask. A link is up if its reporting ends agree on a network."""
     reports = [_report(state, member) for member in members]
     masks = [0] * len(members)
     for one in range(len(members)):
@@ -62,7 +62,7 @@ def _peers(state: CoreState, members: tuple[Member, ...], config: VoteConfig) ->
 
 
 def _reported_at(state: CoreState, member: Member) -> float | None:
-    """One that is here and has not reported yet is waited for."""
+    """Return the last report time: None if silent, or -inf so that a first report is awaited."""
     if state.silent(member.node):
         return None
     agent = state.agents.living(member.node, member.incarnation)
@@ -70,14 +70,14 @@ def _reported_at(state: CoreState, member: Member) -> float | None:
 
 
 Report = dict[NodeName, set[NetworkName]]
-"""Which networks carry the link to each node, as one of the ends has it."""
+"""One member's report of the networks on which it reaches each peer."""
 
 
 def _report(state: CoreState, member: Member) -> Report | None:
-    """What the member last said of its routes; None while it is not heard.
+    """Return the member's last route report, or None while it is silent.
 
-    It may not live by the newest view yet. Of lives that are older than that view this says
-    nothing else, and younger ones are not judged by it.
+    The report may predate the newest view. That makes no difference for older incarnations, and
+    newer ones are still in their grace period.
     """
     agent = state.agents.living(member.node, member.incarnation)
     if agent is None or not agent.ponged or state.silent(member.node):
@@ -86,7 +86,7 @@ def _report(state: CoreState, member: Member) -> Report | None:
 
 
 def _is_up(one: Member, says: Report | None, other: Member, answers: Report | None) -> bool | None:
-    """Whether a network carries the link both ways; None where neither end can be asked."""
+    """Return whether some network works in both directions, or None if neither end reports."""
     if says is None or answers is None:
         if says is None and answers is None:
             return None
@@ -94,14 +94,13 @@ def _is_up(one: Member, says: Report | None, other: Member, answers: Report | No
     return not says.get(other.node, set()).isdisjoint(answers.get(one.node, ()))
 
 
-# ---- lives that are new
+# ---- New members
 
 
 def note_lives(state: CoreState, gone: Set[NodeName]) -> None:
-    """Remember since when each life is a member, and which of them all others were seen to hear.
+    """Record when each incarnation joined, and which have confirmed links to all other members.
 
-    Those whom a leader finds when it begins were members before, and count as seen. Nobody has to
-    be heard by those who are `gone`.
+    The members that a new leader finds count as confirmed. Links to `gone` nodes are not required.
     """
     row, held = state.cache.view, state.held
     if row is None or held is None:
@@ -125,7 +124,10 @@ def note_lives(state: CoreState, gone: Set[NodeName]) -> None:
 
 
 def _is_heard_by_all(state: CoreState, member: Member, members: tuple[Member, ...]) -> bool:
-    """As it says itself, under the view that holds: what others said may be of an earlier life."""
+    """Return whether the member itself reports all links up under the committed view.
+
+    Reports from peers alone could refer to an earlier incarnation.
+    """
     agent, held = state.agents.living(member.node, member.incarnation), state.held
     if agent is None or held is None or agent.view < held.number:
         return False
@@ -138,10 +140,11 @@ def _is_heard_by_all(state: CoreState, member: Member, members: tuple[Member, ..
 
 
 def is_young(state: CoreState, member: Member) -> bool:
-    """A life's links are taken for whole at first: it and others may come to live by the view one
-    promise later, the longest that was ever made, and a route needs a heartbeat either way after
-    that. One that has lived by no view began without knowing these clocks, and waits by the usual
-    ones.
+    """Return whether a member is so new that its links are assumed to be up.
+
+    It and its peers may adopt the view as late as the longest lease grant ever made, and a route
+    then needs a heartbeat in each direction. A node that has never had a view started without the
+    cluster's timing, and waits according to the default timing.
     """
     since = state.regroup.lives.get(member.incarnation)
     agent = state.agents.living(member.node, member.incarnation)

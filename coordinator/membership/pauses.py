@@ -1,4 +1,4 @@
-"""The transactions that pause and resume a node and end its drain."""
+"""Plans that pause a node, resume it and end its drain."""
 
 from dataclasses import dataclass, replace
 
@@ -14,7 +14,7 @@ from protocol.names import NodeName, NodeState, VmName
 
 @dataclass(frozen=True, slots=True)
 class Pause(RequestPlan):
-    """Suspend-ClusterNode: no new groups; with `drain` its VMs move away, too."""
+    """Suspend-ClusterNode: stop placing groups on a node. `drain` also migrates its VMs away."""
 
     request: RequestId
     node: NodeName
@@ -29,7 +29,7 @@ class Pause(RequestPlan):
             message = f"Node {self.node} is {state.value}: only a node that is Up can be paused."
             return Declined(409, f"node-{state.value.lower()}", message)
         if row.paused and (row.draining or not self.drain):
-            message = f"Node {self.node} is paused already: resume it first."
+            message = f"Node {self.node} is already paused: resume it first."
             return Declined(409, "node-paused", message)
         paused = replace(row, paused=True, draining=self.drain)
         log_entry = entries.node_paused(self.node, self.drain)
@@ -38,7 +38,7 @@ class Pause(RequestPlan):
 
 @dataclass(frozen=True, slots=True)
 class Resume(RequestPlan):
-    """Resume-ClusterNode: the node accepts groups again; a drain of it ends."""
+    """Resume-ClusterNode: let the node accept groups again, and end any drain."""
 
     request: RequestId
     node: NodeName
@@ -57,7 +57,7 @@ class Resume(RequestPlan):
 
 @dataclass(frozen=True, slots=True)
 class EndDrain(InternalPlan):
-    """No VM is left that the drain could move; the node stays paused."""
+    """End a drain that has no movable VMs left. The node stays paused."""
 
     node: NodeName
 
@@ -71,6 +71,6 @@ class EndDrain(InternalPlan):
 
 
 def still_on(state: CoreState, node: NodeName) -> tuple[VmName, ...]:
-    """VMs that run, or are meant to, on `node`."""
+    """Return the VMs that are running or starting on `node`."""
     rows = state.cache.vms.values()
     return tuple(sorted(vm.name for vm in rows if vm.owner == node and vm.on and vm.live))

@@ -1,9 +1,8 @@
-"""Remove-Cluster: what makes nodes a cluster goes in one transaction, and each node is told.
+"""Remove-Cluster: delete the cluster in one transaction and notify its nodes.
 
-Nothing that runs is left by then: every VM was deleted, so no right to one can outlive the cluster.
-The nodes begin new lives, which know no cluster and wait for the promises of the old ones to run
-out (agent.pledges). Those that are away hear of it whenever they come back, for the cluster's id is
-kept.
+All VMs must have been deleted first, so no ownership can outlive the cluster. The nodes start new,
+unclustered incarnations, which wait for their earlier lease grants to expire. A tombstone keeps the
+cluster id, so that offline nodes are notified when they return.
 """
 
 from dataclasses import dataclass
@@ -21,8 +20,9 @@ from coordinator.txn.writer import RequestPlan, WriteSet
 
 @dataclass(frozen=True, slots=True)
 class RemoveAll(RequestPlan):
-    """The rows of the cluster, its view, its nodes and its settings. What was told of it stays, and
-    who was evicted lately may join the next cluster at once.
+    """Delete the cluster, view, node and settings rows.
+
+    The event log is kept. Recently evicted nodes may join the next cluster immediately.
     """
 
     request: RequestId
@@ -30,7 +30,7 @@ class RemoveAll(RequestPlan):
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         cache = core_state.cache
         if cache.cluster is None:
-            return Declined(409, "no-cluster", "There is no cluster that could be removed.")
+            return Declined(409, "no-cluster", "There is no cluster to remove.")
         if refusal := check_removable(core_state):
             return refusal
         gone = GoneClusterRow(cache.cluster.id, cache.cluster.name, core_state.wall)
@@ -49,7 +49,7 @@ class RemoveAll(RequestPlan):
 
 
 def check_removable(state: CoreState) -> Declined | None:
-    """Why the cluster cannot be removed now; what would help first comes first."""
+    """Return why the cluster cannot be removed, or None. The first obstacle to fix comes first."""
     cache = state.cache
     if cache.vms:
         names = ", ".join(sorted(cache.vms))
@@ -57,23 +57,26 @@ def check_removable(state: CoreState) -> Declined | None:
         return Declined(409, "groups-remain", message)
     witness = None if cache.view is None else cache.view.view.votes.witness
     if witness is not None:
-        message = f"The witness {witness.name} has a vote: choose the mode NodeMajority first."
+        message = (
+            f"The cluster still uses the witness {witness.name}: set the quorum mode to "
+            "NodeMajority first."
+        )
         return Declined(409, "witness-remains", message)
     if cache.disks:
         names = ", ".join(sorted(row.name for row in cache.disks.values()))
-        message = f"Disks belong to the cluster: take {names} out of it first."
+        message = f"The cluster still has disks: remove {names} first."
         return Declined(409, "disks-remain", message)
-    # Until then who held a witness has not set it free for others.
+    # Until then, the holder of a former witness may not have released it.
     if state.now < state.calm_until + cache.timing.delay_s:
-        message = "The votes have changed just now: ask again in some seconds."
+        message = "The votes have just changed: retry in a few seconds."
         return Declined(409, "view-pending", message)
     if cache.unclosed or state.validating is not None:
         what = "A migration is being cleaned up" if cache.unclosed else "A validation is running"
-        return Declined(409, "cluster-busy", f"{what}: ask again once it is over.")
+        return Declined(409, "cluster-busy", f"{what}: retry when it has finished.")
     return None
 
 
 def last_removed(state: CoreState) -> GoneClusterRow:
-    """The cluster whose removal was written last."""
+    """Return the tombstone of the most recently removed cluster."""
     gone = state.cache.gone_clusters.values()
     return max(gone, key=lambda row: state.cache.revision(gone_cluster_key(row.id)))

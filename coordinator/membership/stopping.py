@@ -1,8 +1,8 @@
-"""Stop-ClusterNode and Start-ClusterNode: an operator takes a node's cluster service away.
+"""Stop-ClusterNode and Start-ClusterNode: stop and start a node's cluster service.
 
-The node's row says that it is stopped. Then its groups are stopped there, cleanly, and started
-elsewhere; once it has none it leaves the view, and nobody waits for silence. Its agent stays
-connected, is shown Down, and is in no view until the node is started again.
+Stopping marks the node's row. Its groups are then stopped cleanly and started elsewhere. Once it
+has none, it leaves the view without waiting for a heartbeat timeout. Its agent stays connected, but
+the node is Down and in no view until it is started again.
 """
 
 from dataclasses import dataclass, replace
@@ -22,13 +22,13 @@ OPERATOR_STOPPED = "an operator has stopped it"
 
 
 def must_give_away(state: CoreState, node: NodeName) -> bool:
-    """Whether the groups of this node have to go elsewhere: an operator has stopped it."""
+    """Return whether an operator stopped the node, so that its groups must move."""
     row = state.cache.nodes.get(node)
     return row is not None and row.stopped
 
 
 def why_leaving(state: CoreState, member: Member) -> str:
-    """Why a member goes of its own accord: it is stopped and has nothing left; empty if not so."""
+    """Return the removal reason for a stopped member with nothing left, or an empty string."""
     if not must_give_away(state, member.node) or has_groups(state, member):
         return ""
     if queries.holds_back(state, member.incarnation):
@@ -37,7 +37,7 @@ def why_leaving(state: CoreState, member: Member) -> str:
 
 
 def has_groups(state: CoreState, member: Member) -> bool:
-    """Whether this life still has a VM, or takes part in an attempt."""
+    """Return whether the incarnation still owns a live VM or is part of a migration."""
     incarnation, cache = member.incarnation, state.cache
     return any(vm.live and vm.owner_incarnation == incarnation for vm in cache.vms.values()) or any(
         incarnation in (attempt.source_incarnation, attempt.target_incarnation)
@@ -47,7 +47,7 @@ def has_groups(state: CoreState, member: Member) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Stop(RequestPlan):
-    """Write that the node is stopped. What follows is done by tending and by the next view."""
+    """Mark the node as stopped. The reconciler and the next view do the rest."""
 
     request: RequestId
     node: NodeName
@@ -57,7 +57,7 @@ class Stop(RequestPlan):
         if row is None:
             return preconditions.unknown_node(core_state, self.node)
         if row.stopped:
-            message = f"Node {self.node} is stopped already: start it first."
+            message = f"Node {self.node} is already stopped: start it first."
             return Declined(409, "node-stopped", message)
         refusal = check_votes(core_state, self.node) or preconditions.check_idle(
             core_state, self.node
@@ -73,19 +73,19 @@ class Stop(RequestPlan):
 
 
 def check_votes(state: CoreState, node: NodeName) -> Declined | None:
-    """Without a member the cluster would stop: that is asked for by another word."""
+    """Decline to stop a member that the quorum depends on. That is what Stop-Cluster is for."""
     if state.held is None or state.held.incarnation_of(node) is None:
         return None
     refusal = assignment.would_lose_quorum(state, node)
     if refusal is None:
         return None
-    message = f"{refusal.message} To stop all of them, stop the cluster (Stop-Cluster)."
+    message = f"{refusal.message} To stop all nodes, stop the cluster (Stop-Cluster)."
     return replace(refusal, message=message)
 
 
 @dataclass(frozen=True, slots=True)
 class Start(RequestPlan):
-    """Take the stop back: the node joins as soon as it is connected."""
+    """Clear the stopped mark. The node rejoins as soon as it is connected."""
 
     request: RequestId
     node: NodeName

@@ -1,7 +1,7 @@
-"""What was known of nodes when they were made a cluster, and what needs somebody's decision.
+"""The validation precondition for forming a cluster or adding a node.
 
-Nodes that nobody has validated are taken, as in the field. Those whose last validation has failed
-are taken only by who says so. Either way it is written down.
+As in Windows, nodes that were never validated are accepted. Nodes whose last validation failed are
+accepted only with `force`. The result is recorded in either case.
 """
 
 from collections.abc import Collection
@@ -13,7 +13,7 @@ from protocol.names import NodeName
 
 
 def last_of(state: CoreState, nodes: Collection[NodeName]) -> Judged | None:
-    """The newest validation that has tested all of these nodes together and came to its end."""
+    """Return the latest completed validation that covered all of `nodes` together."""
     known = [row.judged for row in state.cache.validations.values()]
     fitting = [
         one
@@ -24,25 +24,23 @@ def last_of(state: CoreState, nodes: Collection[NodeName]) -> Judged | None:
 
 
 def check_decided(found: Judged | None, force: bool) -> Declined | None:
-    """Why nodes are not taken yet: their last validation has failed, and nobody has said that they
-    are wanted all the same.
-    """
+    """Decline if the last validation failed, unless `force` is set."""
     if found is None or found.result != Approval.NOT_APPROVED.value or force:
         return None
     message = (
-        f"The last validation of these nodes has failed ({found.report}): put right what its report"
-        " shows and validate again, or say that they are wanted all the same (force)."
+        f"The last validation of these nodes failed ({found.report}): fix the problems in its "
+        "report and validate again, or use force to proceed anyway."
     )
     return Declined(409, "validation-failed", message)
 
 
 def kept(found: Judged | None) -> tuple[str, str]:
-    """What the row of a node keeps of it: the report and the result."""
+    """Return the report name and result to store in a node's row."""
     return ("", "") if found is None else (found.report, found.result)
 
 
 def told(found: Judged | None) -> str:
-    """The same for the event log."""
+    """Describe the validation in one sentence for the event log."""
     if found is None:
-        return "It was not validated before."
-    return f"The last validation before ended with {found.result}: {found.report}."
+        return "No validation was run beforehand."
+    return f"The last validation ended with {found.result}: {found.report}."

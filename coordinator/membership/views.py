@@ -1,4 +1,4 @@
-"""Membership: who belongs into the next view, and the transactions that write views."""
+"""Computes the next membership view, and defines the plans that propose and commit views."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
@@ -17,14 +17,15 @@ from coordinator.txn.view_history import left_by, next_number
 from coordinator.txn.writer import InternalPlan, WriteSet
 from protocol.names import Member, NodeName, View, ViewNumber, VoteConfig
 
-LINKS_BROKEN = "its links to members that stay are broken"
+LINKS_BROKEN = "its links to the remaining members are broken"
 OPERATOR_EVICTED = "an operator has evicted it"
 
 
 @dataclass(frozen=True, slots=True)
 class Changes:
-    """How the next view differs from the newest one. `sent_away` are those of the dropped who are
-    alive and may not come back at once.
+    """The members of the next view, and those that it drops.
+
+    `backed_off` is the subset of `dropped` that is still alive and subject to rejoin backoff.
     """
 
     members: tuple[Member, ...]
@@ -33,11 +34,11 @@ class Changes:
 
 
 def wanted(state: CoreState) -> Changes | None:
-    """The next view's members, or None while nothing is to change or nobody could decide it.
+    """Return the next view's changes, or None if there are none or they would lack quorum.
 
-    A view that is still to hold is only replaced to drop somebody, or if it lacks the votes; else
-    who wants in waits for it. Where too few would be left, those who are here but without a lease
-    are kept in, and then those whose links are broken.
+    A pending view is replaced only to drop a member or because it lacks the votes; otherwise
+    joiners wait for it. If too few members would remain, those without a lease are kept, and then
+    also those with broken links.
     """
     row = state.cache.view
     if row is None:
@@ -51,7 +52,7 @@ def wanted(state: CoreState) -> Changes | None:
     helpless = _dropped(row, lambda member: why_helpless(state, member))
     known = {out.node for out in (*over, *apart)}
     away = (*apart, *(out for out in helpless if out.node not in known))
-    for outside in dict.fromkeys((away, apart, ())):  # mostly one and the same
+    for outside in dict.fromkeys((away, apart, ())):  # usually identical
         if changes := _without(state, row, over, outside):
             return changes
     return None
@@ -65,9 +66,9 @@ def _dropped(row: ViewRow, why: Callable[[Member], str]) -> tuple[Dropped, ...]:
 def _without(
     state: CoreState, row: ViewRow, over: tuple[Dropped, ...], away: tuple[Dropped, ...]
 ) -> Changes | None:
-    """The newest view without these and with all who may join, if that has the votes.
+    """Drop the given members and add all eligible joiners, if the result has quorum.
 
-    Who was sent away lately waits outside, but where the others are too few without it.
+    Nodes in rejoin backoff are added only if quorum requires them.
     """
     dropped = (*over, *away)
     out = {drop.node for drop in dropped}
@@ -86,8 +87,10 @@ def _without(
 
 
 def _can_hold(state: CoreState, view: View) -> bool:
-    """Its members who are heard have the votes. A change of votes may have lost some on its way:
-    then those who are outside have to be let in, or it would never hold.
+    """Return whether the view's responsive members have quorum.
+
+    Voters may be lost while a vote change is pending. Other nodes must then be admitted, or the
+    view would never be committed.
     """
     heard = {member.node for member in view.members if not state.silent(member.node)}
     return arbitration.have_quorum(state, heard)
@@ -113,7 +116,7 @@ def _may_join(
 
 
 def why_gone(state: CoreState, member: Member) -> str:
-    """Why this life of a member is over; empty if it is not."""
+    """Return why the member's incarnation has ended, or an empty string."""
     agent = state.agents.at(member.node)
     row = state.cache.view
     if (
@@ -123,16 +126,17 @@ def why_gone(state: CoreState, member: Member) -> str:
         and row is not None
         and agent.incarnation not in row.left
     ):
-        return "it came back as a new incarnation"
+        return "it restarted with a new incarnation"
     if state.silent(member.node) and _unheard(state, member.node):
-        return "it is unheard on every network"
+        return "it missed heartbeats on all networks"
     return ""
 
 
 def why_helpless(state: CoreState, member: Member) -> str:
-    """Why a member that is here is of no use: it may not run guests, and has not for a lease.
+    """Return a removal reason if a connected member has had no lease for a lease period.
 
-    A new life that still waits for the promises of the one before lives by no view yet.
+    A new incarnation that still waits for its predecessor's grants to expire has no view yet, and
+    is exempt during its grace period.
     """
     agent = state.agents.living(member.node, member.incarnation)
     lease_s = state.cache.timing.support_s
@@ -144,12 +148,12 @@ def why_helpless(state: CoreState, member: Member) -> str:
         and (agent.view > 0 or not links.is_young(state, member))
         and state.now - agent.no_lease_since > lease_s
     ):
-        return f"it has had no lease for {lease_s:g} s: too few members support it"
+        return f"it has had no lease for {lease_s:g} s because too few members support it"
     return ""
 
 
 def _unheard(state: CoreState, node: NodeName) -> bool:
-    """Every connected member has reported and does not hear `node`; without any, nobody can say."""
+    """Return whether every responsive member, and at least one, reports `node` as unreachable."""
     row = state.cache.view
     assert row is not None
     said = False
@@ -164,7 +168,7 @@ def _unheard(state: CoreState, node: NodeName) -> bool:
 
 
 def acked_by(state: CoreState, view: View) -> set[NodeName]:
-    """Members that have acknowledged `view` under this term."""
+    """Return the members that have acknowledged `view` in this term."""
     return {
         member.node
         for member in view.members
@@ -174,10 +178,10 @@ def acked_by(state: CoreState, view: View) -> set[NodeName]:
 
 
 def witness_acked(state: CoreState, view: View, config: VoteConfig) -> bool:
-    """The witness of `config` remembers `view`, and who holds it lives by it.
+    """Return whether the holder of `config`'s witness has recorded and acknowledged `view`.
 
-    Who acknowledges with a witness speaks of the view's own. A configuration with another one gets
-    nothing of that.
+    An acknowledgement refers to the view's own witness, so it does not count for a configuration
+    with a different one.
     """
     return config.witness == view.votes.witness and any(
         agent.acked_with_witness == view.number
@@ -187,10 +191,10 @@ def witness_acked(state: CoreState, view: View, config: VoteConfig) -> bool:
 
 
 def comes_to_hold(state: CoreState) -> bool:
-    """Quorums of the old and of the new vote configuration live by the newest view.
+    """Return whether quorums of the old and new vote configurations acked the pending view.
 
-    A forced view needs nobody's but its own; it holds when all promises that others may have had
-    from before have run out.
+    A forced view needs only its own quorum, but must wait until all earlier lease grants to other
+    nodes have expired.
     """
     row = state.cache.view
     if row is None or row.holds:
@@ -206,13 +210,13 @@ def comes_to_hold(state: CoreState) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class ProposeNext(InternalPlan):
-    """Write the view that `wanted` asks for; it is proposed once it is written."""
+    """Write the view that `next_changes` returns. It is sent to the agents after the write."""
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         row, changes = core_state.cache.view, wanted(core_state)
         if row is None or changes is None:
             return None
-        # They are out when the promises to them have run out, and wait from then on.
+        # The backoff starts when the removed nodes' lease grants have expired.
         timing, out_at = core_state.cache.timing, core_state.now + core_state.cache.timing.outlast_s
         for out in changes.sent_away:
             core_state.returns.sent_away(out.node, out.incarnation, timing.support_s, out_at)
@@ -231,7 +235,7 @@ class ProposeNext(InternalPlan):
 
 @dataclass(frozen=True, slots=True)
 class ProposeAgain(InternalPlan):
-    """Write the same members under numbers above those that the store has never heard of."""
+    """Rewrite the same membership with numbers above those that a stale store has missed."""
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         row = core_state.cache.view
@@ -258,7 +262,7 @@ def _gone_note(state: CoreState, out: Dropped, number: ViewNumber) -> entries.Lo
 
 @dataclass(frozen=True, slots=True)
 class MarkHeld(InternalPlan):
-    """Write that view `number` holds; from then on it decides who may own VMs."""
+    """Mark view `number` as committed. From then on it determines who may own VMs."""
 
     number: ViewNumber
 

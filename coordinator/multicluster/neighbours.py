@@ -1,4 +1,4 @@
-"""What clusters of one coordinator leave to each other: nodes, disks, and addresses of VMs."""
+"""Resources that the clusters of one coordinator must not share: nodes, disks, VM addresses."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
@@ -24,25 +24,25 @@ from protocol.names import NodeName
 
 @dataclass(frozen=True, slots=True)
 class Neighbours:
-    """Of all other clusters: whose each node and each disk is, by the cluster's name."""
+    """What all other clusters hold. `nodes` and `disks` map to the owning cluster's name."""
 
     names: tuple[str, ...] = ()
     nodes: dict[NodeName, str] = field(default_factory=dict)
     disks: dict[DiskId, str] = field(default_factory=dict)
     addresses: frozenset[str] = frozenset()
     judged: tuple[Judged, ...] = ()
-    """Validations, which may have been of nodes that are free by now."""
+    """Their validations, which may cover nodes that have since become free."""
 
     def why_named(self, name: str) -> Declined | None:
-        """Why no cluster can be called so, whatever its capitals: another one is."""
+        """Decline a name that another cluster has, compared case-insensitively."""
         if name.lower() not in map(str.lower, self.names):
             return None
-        message = f"There is a cluster {name} already: choose another name."
+        message = f"Cluster {name} already exists: choose another name."
         return Declined(409, "cluster-exists", message)
 
 
 def neighbours(books: Iterable[StoreCache], judged: Iterable[Judged] = ()) -> Neighbours:
-    """What the clusters of these books have."""
+    """Collect the resources held by the clusters in the given caches."""
     names: list[str] = []
     nodes: dict[NodeName, str] = {}
     disks: dict[DiskId, str] = {}
@@ -62,7 +62,7 @@ def neighbours(books: Iterable[StoreCache], judged: Iterable[Judged] = ()) -> Ne
 
 
 def nodes_wanted(request: Request) -> tuple[NodeName, ...]:
-    """The nodes that are asked for by name and may still be free."""
+    """Return the nodes that the request names and that may still be unclustered."""
     match request:
         case FormCluster(nodes=nodes) | ValidateNodes(nodes=nodes):
             return nodes
@@ -72,8 +72,8 @@ def nodes_wanted(request: Request) -> tuple[NodeName, ...]:
 
 
 def reaches_out(request: Request) -> bool:
-    """Whether it may take what another cluster could take at the same moment: a node, a disk, the
-    address of a VM, or a name.
+    """Return whether the request may race with another cluster for a node, disk, address or
+    name.
     """
     match request:
         case SetProperty(name=name):

@@ -1,7 +1,6 @@
-"""Where one coordinator leads several clusters, each in a room of its own: whose a node's link is,
-which links are called to another room, and where one more cluster is formed.
+"""Routes agent connections and new clusters to the slots of a coordinator.
 
-Rooms are named by their places, from 0; the first one has the nodes that nobody wants.
+Slots are indexed from 0. The first one also keeps the nodes that no cluster has claimed.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -16,18 +15,19 @@ ROOMS_MAX = 16
 
 @dataclass(frozen=True, slots=True)
 class Known:
-    """What the store of a room has of a node that says Hello."""
+    """What a slot's store knows about a connecting node."""
 
     node: bool
-    """A node of its cluster is called so."""
+    """Its cluster has a node with that name."""
 
     cluster: bool
-    """Its cluster is the one that the node is of, or was that until it was removed."""
+    """The node's cluster id is that of the slot's current cluster or of a removed one."""
 
 
 def room_of(hello: Hello, known: Sequence[Known], wanted_by: int = 0) -> int:
-    """Whose link it is. What a store has of the node counts more than who wants it; one that comes
-    from a cluster that nobody knows is the first room's, which says so.
+    """Return the slot for a connection. A store that knows the node overrides `wanted_by`.
+
+    A node from an unknown cluster goes to the first slot, which rejects it.
     """
     for place, one in enumerate(known):
         if one.node if hello.cluster is None else one.cluster:
@@ -36,22 +36,26 @@ def room_of(hello: Hello, known: Sequence[Known], wanted_by: int = 0) -> int:
 
 
 def called(nodes: Collection[NodeName], free: Mapping[NodeName, int], to: int) -> set[NodeName]:
-    """Which of `nodes` have to say Hello anew for the room `to` to have them. `free` tells whose
-    the links of nodes of no cluster are.
+    """Return which of `nodes` must reconnect to reach slot `to`.
+
+    `free` maps each unclustered node to its current slot.
     """
     return {node for node in nodes if free.get(node, to) != to}
 
 
 def place_for_new(vacant: Sequence[bool], grows: bool) -> int | Declined:
-    """Where one more cluster is formed: in the first room that leads none, or in a new one behind
-    the last. Coordinators that share a store have one room, which does not grow.
+    """Return the slot for a new cluster: the first vacant one, or a new one at the end.
+
+    Coordinators that share a store have exactly one slot.
     """
     if True in vacant:
         return vacant.index(True)
     if not grows:
-        message = "Coordinators that share a store lead one cluster: join nodes to that."
+        message = (
+            "Coordinators that share a store support only one cluster: join nodes to that one."
+        )
         return Declined(409, "cluster-exists", message)
     if len(vacant) >= ROOMS_MAX:
-        message = f"A coordinator leads at most {ROOMS_MAX} clusters: remove one first."
+        message = f"A coordinator supports at most {ROOMS_MAX} clusters: remove one first."
         return Declined(409, "too-many-clusters", message)
     return len(vacant)

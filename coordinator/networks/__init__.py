@@ -1,1 +1,4 @@
-"""Networks: roles, metrics, states, and the order of live migration."""
+"""Cluster networks: roles, metrics, states, migration order, virtual switches, VM addresses.
+
+Start with `networks.py`.
+"""

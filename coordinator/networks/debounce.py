@@ -1,4 +1,4 @@
-"""Tells changes that last, and leaves out those that go back before."""
+"""A debouncer that reports only the state changes that persist."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -10,7 +10,7 @@ State = TypeVar("State")
 
 @dataclass(frozen=True, slots=True)
 class Change(Generic[Key, State]):
-    """`key` has been in the state `now` since `since`; before, it was last told to be `before`."""
+    """`key` has been in state `now` since `since`. Its last reported state was `before`."""
 
     key: Key
     before: State
@@ -19,7 +19,7 @@ class Change(Generic[Key, State]):
 
 
 class Steady(Generic[Key, State]):
-    """Remembers what was last told of each key; of a new key it is as if `usual` had been told."""
+    """Tracks the last reported state of each key. A new key starts in the default state."""
 
     def __init__(self, usual: State) -> None:
         self._usual = usual
@@ -27,13 +27,13 @@ class Steady(Generic[Key, State]):
         self._coming: dict[Key, tuple[State, float]] = {}
 
     def begin(self) -> None:
-        """Nobody has looked for a while: how long anything has lasted is not known."""
+        """Restart all timers, after a gap in observations."""
         self._coming.clear()
 
     def look(
         self, states: Mapping[Key, State], lasting_s: float, now: float
     ) -> list[Change[Key, State]]:
-        """What has been other than last told for `lasting_s`; keys that are gone are forgotten."""
+        """Return the changes that have persisted for `debounce_s`. Absent keys are forgotten."""
         for gone in (self._told.keys() | self._coming.keys()) - states.keys():
             self._told.pop(gone, None)
             self._coming.pop(gone, None)

@@ -1,7 +1,7 @@
-"""How one network and its interfaces are: a pure function of who is up and who reaches whom.
+"""Derives the state of a network and its interfaces from node states and route reports.
 
-A fault is *located* where nobody reaches an interface while others reach each other: that one has
-Failed. Where it cannot be located, everybody who misses a peer is Unreachable.
+A fault is located if nobody reaches an interface while others reach each other; that interface is
+Failed. If a fault cannot be located, every interface that misses a peer is Unreachable.
 """
 
 import enum
@@ -12,7 +12,7 @@ from protocol.names import NodeName
 
 
 class NetworkState(enum.Enum):
-    """The state of a network, as the cluster's administrator reads it."""
+    """The state of a network, under its Windows name."""
 
     UNAVAILABLE = "Unavailable"
     DOWN = "Down"
@@ -31,7 +31,7 @@ class InterfaceState(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class Reach:
-    """`node` says whether it and `peer` hear each other on the network."""
+    """A report by `node` of whether its route to `peer` on the network is up."""
 
     node: NodeName
     peer: NodeName
@@ -40,16 +40,16 @@ class Reach:
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """How a network is, and each interface on it."""
+    """The state of a network and of each interface on it."""
 
     network: NetworkState
     interfaces: Mapping[NodeName, InterfaceState]
 
 
 def condition(nodes: Mapping[NodeName, bool], reports: Iterable[Reach]) -> Condition:
-    """`nodes`: who has an interface on the network, and whether that node is up.
+    """Compute the states. `nodes` maps each node with an interface to whether it is up.
 
-    Of two reports on one path the worse counts. A path that nobody reports on says nothing.
+    If two reports on a path disagree, the path is down. Paths without reports are ignored.
     """
     here = {node for node, up in nodes.items() if up}
     said = [r for r in reports if r.node != r.peer and r.node in here and r.peer in here]

@@ -1,4 +1,4 @@
-"""What operators change of networks, and the view that follows from it."""
+"""Plans that change network settings, and the view update that a role change requires."""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
@@ -39,7 +39,7 @@ NO_CLUSTER = Declined(409, "no-cluster", "There is no cluster yet: form one firs
 
 @dataclass(frozen=True, slots=True)
 class ChangeNetwork(RequestPlan):
-    """Role, metric and AutoMetric of one network."""
+    """Set a network's role, metric, AutoMetric or migration rate limit."""
 
     request: RequestId
     body: SetNetwork
@@ -72,9 +72,7 @@ class ChangeNetwork(RequestPlan):
 
 @dataclass(frozen=True, slots=True)
 class OrderMigration(RequestPlan):
-    """MigrationNetworkOrder and MigrationExcludeNetworks: one setting, for new migrations of all
-    VMs.
-    """
+    """Set MigrationNetworkOrder and MigrationExcludeNetworks for all future migrations."""
 
     request: RequestId
     body: SetMigrationNetworks
@@ -87,19 +85,23 @@ class OrderMigration(RequestPlan):
             return refusal
         for words, names in (("order", order), ("exclusions", exclude)):
             if twice := sorted({name for name in names if names.count(name) > 1}):
-                message = f"The {words} name {', '.join(twice)} more than once: name each once."
+                message = (
+                    f"{', '.join(twice)} cannot appear more than once in the {words}: list each "
+                    "network once."
+                )
                 return Declined(422, "bad-order", message)
         if both := sorted(set(order) & set(exclude)):
             message = (
-                f"Networks {', '.join(both)} are to be tried and excluded: leave each in one list."
+                f"{', '.join(both)} cannot be in both the order and the exclusions: put each "
+                "network in one list only."
             )
             return Declined(422, "bad-order", message)
         row = MigrationNetworksRow(order, exclude)
         resulting = migration_order(core_state, row)
         if not resulting:
             message = (
-                "No network would be left for live migration: leave at least one that has role 1"
-                " or 3 out of the exclusions."
+                "No network would be left for live migration: do not exclude every network with "
+                "role 1 or 3."
             )
             return Declined(422, "no-network-left", message)
         log_entry = entries.migration_networks_set(resulting)
@@ -113,7 +115,7 @@ class OrderMigration(RequestPlan):
 
 @dataclass(frozen=True, slots=True)
 class Readdress(InternalPlan):
-    """A view of the same lives that names their addresses anew, after a role went to or from 0."""
+    """Write a view with the same members and new addresses, after a role changed to or from 0."""
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         row, members = core_state.cache.view, readdressed(core_state)
@@ -125,7 +127,7 @@ class Readdress(InternalPlan):
 
 
 def readdressed(state: CoreState) -> tuple[Member, ...] | None:
-    """The members with the addresses that they ought to have; None if they have, or not now."""
+    """Return the members with updated addresses, or None if no update is due or possible now."""
     row = state.cache.view
     if row is None or not row.holds or state.now < state.calm_until:
         return None
@@ -143,16 +145,18 @@ def _readdressed(state: CoreState, networks: Sequence[Network], member: Member) 
     return replace(member, endpoint=replace(member.endpoint, addresses=addresses))
 
 
-# ---- refusals
+# ---- Validation
 
 
 def unknown_network(state: CoreState, names: Iterable[NetworkName]) -> Declined | None:
-    """Names that no network has, with the one that was probably meant."""
+    """Decline the first unknown network name, suggesting a close match."""
     known = [network.name for network in state.config.networks]
     for name in names:
         if name in known:
             continue
-        message = unknown("network", name, known, f"there is {', '.join(known) or 'none'}")
+        message = unknown(
+            "network", name, known, f"the networks are {', '.join(known) or 'not configured'}"
+        )
         return Declined(404, "unknown-network", message)
     return None
 
@@ -161,29 +165,29 @@ def _bad_setting(body: SetNetwork) -> Declined | None:
     rate_bytes_per_s = body.migration_rate_bytes_per_s
     if {body.role, body.metric, body.auto_metric, rate_bytes_per_s} == {None}:
         message = (
-            f"Nothing of network {body.network} is to change: give role, metric, AutoMetric or a"
-            " limit for migrations."
+            f"No change was specified for network {body.network}: give a role, a metric, "
+            "AutoMetric or a migration rate limit."
         )
         return Declined(422, "bad-setting", message)
     if rate_bytes_per_s is not None and (refusal := check_rate(rate_bytes_per_s)):
         return refusal
     if body.role is not None and (isinstance(body.role, bool) or body.role not in ROLES):
         right = ", ".join(f"{role} ({meaning})" for role, meaning in ROLES.items())
-        message = f"Role {body.role} is none of a network: it is {right}."
+        message = f"Invalid network role {body.role}: expected one of {right}."
         return Declined(422, "bad-role", message)
     if body.metric is not None and (
         isinstance(body.metric, bool) or not 1 <= body.metric <= METRIC_MAX
     ):
-        message = f"Metric {body.metric} is out of range: it is 1 to {METRIC_MAX}."
+        message = f"Metric {body.metric} is out of range: expected 1 to {METRIC_MAX}."
         return Declined(422, "bad-metric", message)
     if body.metric is not None and body.auto_metric:
-        message = "A metric of its own and AutoMetric exclude each other: give one of the two."
+        message = "An explicit metric and AutoMetric are mutually exclusive: specify only one."
         return Declined(422, "bad-setting", message)
     return None
 
 
 def _changed_row(state: CoreState, body: SetNetwork) -> NetworkRow:
-    """A metric makes AutoMetric false; AutoMetric false keeps the metric that there is now."""
+    """Apply the request. A metric turns AutoMetric off; turning it off keeps the current metric."""
     row = state.cache.networks.get(body.network) or NetworkRow(body.network)
     now = next(network for network in networks_of(state) if network.name == body.network)
     if body.role is not None:
@@ -202,11 +206,11 @@ def _changed_row(state: CoreState, body: SetNetwork) -> NetworkRow:
 def _cut_off(
     state: CoreState, network: NetworkName, before: Sequence[Network], after: Sequence[Network]
 ) -> Declined | None:
-    """Two live nodes that only this network joins must keep it (code 5066)."""
+    """Decline to disable the last cluster network, overall or between two nodes (code 5066)."""
     if all(n.role == 0 for n in after) and any(n.role > 0 for n in before):
         message = (
-            f"Network {network} is the last one for the cluster (code 5066):"
-            " give another network role 1 or 3 first."
+            f"Network {network} is the last cluster network (code 5066): give another network "
+            "role 1 or 3 first."
         )
         return Declined(409, "last-cluster-network", message)
     here = [node for node in sorted(state.cache.nodes) if state.node_state(node) in HERE]
@@ -214,8 +218,8 @@ def _cut_off(
         paths = _paths(state, one, other)
         if _open(before) & paths and not _open(after) & paths:
             message = (
-                f"Network {network} is the last one for the cluster on which nodes {one} and"
-                f" {other} reach each other (code 5066): give another one role 1 or 3 first."
+                f"Network {network} is the last cluster network that connects nodes {one} and "
+                f"{other} (code 5066): give another network role 1 or 3 first."
             )
             return Declined(409, "last-cluster-network", message)
     return None
@@ -226,7 +230,7 @@ def _open(networks: Iterable[Network]) -> set[NetworkName]:
 
 
 def _paths(state: CoreState, one: NodeName, other: NodeName) -> set[NetworkName]:
-    """The networks that both are on and of which neither says that the other is not reached."""
+    """Return the networks that both nodes are on and on which neither reports the route down."""
     ends = [agent for node in (one, other) if (agent := state.agents.at(node)) is not None]
     if len(ends) < 2:
         return set()
@@ -243,12 +247,12 @@ def _paths(state: CoreState, one: NodeName, other: NodeName) -> set[NetworkName]
 def _differences(
     before: Sequence[Network], after: Sequence[Network]
 ) -> list[tuple[NetworkName, tuple[str, ...]]]:
-    """In words, for each network that changes: those with automatic metrics may follow."""
+    """Describe the changes to each network, including automatic metrics that shift."""
     found = []
     for old, new in zip(before, after, strict=True):
         words = []
         if old.role != new.role:
-            words.append(f"its role is {new.role}, {ROLES[new.role]}")
+            words.append(f"its role is {new.role} ({ROLES[new.role]})")
         if (old.metric, old.auto_metric) != (new.metric, new.auto_metric):
             words.append(f"its metric is {new.metric}{', automatic' if new.auto_metric else ''}")
         if words:

@@ -1,4 +1,4 @@
-"""Turns changes of networks, interfaces and control links into events, flapping damped."""
+"""Logs debounced events for state changes of networks, interfaces and control links."""
 
 from collections.abc import Iterator, Mapping
 
@@ -13,14 +13,14 @@ from coordinator.txn.state import CoreState
 from protocol.names import Incarnation, NetworkName, NodeName, Term
 
 NOTES_MAX = 50
-"""In one transaction, which has room for not many more rows."""
+"""Maximum log entries per transaction, which has a row limit."""
 
 OfInterface = tuple[NetworkName, NodeName]
 OfLife = tuple[NodeName, Incarnation]
 
 
 class NetworkWatch:
-    """Looks once in a while. Up is as if told, so a new leader tells of every fault there is."""
+    """Polls network states. The initial state is Up, so a new leader logs all existing faults."""
 
     def __init__(self, context: CoreContext) -> None:
         self._context = context
@@ -31,7 +31,7 @@ class NetworkWatch:
         self._lost_at: dict[OfLife, float] = {}
 
     def tick(self) -> None:
-        """Comes with every heartbeat of the leader, and only while it leads."""
+        """Log changes and update member addresses. Called on each heartbeat while leading."""
         state = self._context.state
         if state.term != self._term:
             self._term = state.term
@@ -44,7 +44,9 @@ class NetworkWatch:
             self._context.writer.put(Readdress())
 
     def _of_networks(self, now: Mapping[NetworkName, Condition]) -> Iterator[LogEntry]:
-        """What has lasted as long as it takes to miss a node is no flapping."""
+        """Yield entries for changes that lasted a lease period, the time to detect a failed
+        node.
+        """
         state = self._context.state
         lasting_s = state.cache.timing.support_s
         interfaces = {
@@ -79,7 +81,7 @@ class NetworkWatch:
 
 
 def _linked(state: CoreState) -> dict[OfLife, bool]:
-    """Of each member, whether its control link stands."""
+    """Return whether each member's control link is connected."""
     members = () if state.held is None else state.held.members
     return {
         (m.node, m.incarnation): state.agents.living(m.node, m.incarnation) is not None
@@ -88,7 +90,7 @@ def _linked(state: CoreState) -> dict[OfLife, bool]:
 
 
 def interface_is(network: NetworkName, node: NodeName, state: InterfaceState) -> LogEntry | None:
-    """What to say of a new state; nothing of Unavailable: the node's own event says it."""
+    """Return the entry for a new state. Unavailable has none, as the node's event covers it."""
     match state:
         case InterfaceState.UP:
             return entries.interface_up(network, node)

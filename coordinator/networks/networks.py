@@ -1,4 +1,4 @@
-"""How each network is, what the cluster's own traffic uses, and what a live migration tries."""
+"""Network health, and the choice of networks for cluster traffic and live migration."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
@@ -17,19 +17,19 @@ HERE = (NodeState.UP, NodeState.PAUSED)
 
 
 def networks_of(state: CoreState) -> tuple[Network, ...]:
-    """The networks as they count now: the configuration with what operators have set."""
+    """Return the configured networks with operator overrides applied."""
     return effective(state.config.networks, state.cache.networks)
 
 
-# ---- which network for what
+# ---- Network selection
 
 
 def csv_network(
     networks: Sequence[Network], now: Mapping[NetworkName, Condition] | None = None
 ) -> NetworkName | None:
-    """What carries CSV and the cluster's own traffic: the lowest metric among roles 1 and 3.
+    """Return the network for CSV and cluster traffic: the lowest metric among roles 1 and 3.
 
-    One that is Up is taken before one that is not, so the traffic moves by itself.
+    Networks that are Up are preferred, so the traffic fails over automatically.
     """
     best = min(
         (network for network in networks if network.role > 0),
@@ -42,7 +42,7 @@ def csv_network(
 def csv_order(
     networks: Sequence[Network], now: Mapping[NetworkName, Condition]
 ) -> tuple[NetworkName, ...]:
-    """The network that carries CSV first, then those to which it would move, one after another."""
+    """Return the CSV network followed by its fallbacks, in order."""
     usable = (network for network in networks if network.role > 0)
     order = sorted(usable, key=lambda n: (_is_troubled(now, n.name), n.metric, n.name))
     return tuple(network.name for network in order)
@@ -59,9 +59,9 @@ def _is_troubled(now: Mapping[NetworkName, Condition] | None, network: NetworkNa
 def default_order(
     networks: Sequence[Network], now: Mapping[NetworkName, Condition] | None = None
 ) -> tuple[NetworkName, ...]:
-    """Those without a default gateway first, by metric; what carries CSV comes last.
+    """Return the default migration order: networks without a gateway first, then by metric.
 
-    Behind it are only networks that are down.
+    The CSV network comes after all others except those that are down.
     """
     csv = csv_network(networks, now)
     usable = sorted(
@@ -72,7 +72,7 @@ def default_order(
 
 
 def migration_setting(state: CoreState) -> MigrationNetworksRow:
-    """What counts for all VMs: what operators have set, else the configuration."""
+    """Return the operator's migration network setting, or else the configured one."""
     config = state.config
     return state.cache.migration or MigrationNetworksRow(
         config.migration_order, config.migration_exclude
@@ -84,13 +84,13 @@ def migration_order(
     setting: MigrationNetworksRow,
     now: Mapping[NetworkName, Condition] | None = None,
 ) -> tuple[NetworkName, ...]:
-    """The networks that a live migration may use under `setting`, the first to try first."""
+    """Return the networks that live migration may use under `setting`, in order of preference."""
     order = setting.order or default_order(networks_of(state), now or conditions(state))
     return tuple(name for name in order if name not in setting.exclude)
 
 
 def migration_networks(state: CoreState, source: Member, target: Member) -> tuple[NetworkName, ...]:
-    """What to try, best first: networks that both are on, those last seen down after the others."""
+    """Return the networks to try between two members, with those reported down last."""
     both = _joined(source.endpoint) & _joined(target.endpoint)
     setting = migration_setting(state)
     order = migration_order(state, setting)
@@ -107,32 +107,32 @@ def migration_networks(state: CoreState, source: Member, target: Member) -> tupl
     return tuple(sorted(usable, key=lambda name: name in down))
 
 
-# ---- who is where
+# ---- Member addresses
 
 
 def as_member(state: CoreState, agent: Agent) -> Member:
-    """The agent as a view names it: with its addresses on the networks of the cluster.
+    """Return the agent as a view member, with only its addresses on cluster networks.
 
-    A network of role 0 is left out, so no heartbeat and no support travels there.
+    Networks with role 0 are omitted, so they carry no heartbeats or lease grants.
     """
     member = agent.as_member()
     return replace(member, endpoint=for_cluster(networks_of(state), member.endpoint))
 
 
 def is_reachable(state: CoreState, agent: Agent) -> bool:
-    """It is on some network of the cluster; without one nobody would hear it (code 1569)."""
+    """Return whether the agent is on a cluster network, which heartbeats need (code 1569)."""
     endpoint = agent.hello.endpoint
     return not endpoint.addresses or bool(for_cluster(networks_of(state), endpoint).addresses)
 
 
 def with_all_addresses(state: CoreState, member: Member) -> Member:
-    """As its agent told of itself: a migration may be told to use a network of role 0."""
+    """Return the member with all its addresses, since a migration may use a role 0 network."""
     agent = state.agents.living(member.node, member.incarnation)
     return member if agent is None else agent.as_member()
 
 
 def for_cluster(networks: Iterable[Network], endpoint: Endpoint) -> Endpoint:
-    """The endpoint without its addresses on networks that are not for the cluster."""
+    """Return the endpoint without its addresses on role 0 networks."""
     closed = {network.name for network in networks if network.role == 0}
     kept = tuple(pair for pair in endpoint.addresses if pair[0] not in closed)
     return endpoint if kept == endpoint.addresses else replace(endpoint, addresses=kept)
@@ -143,18 +143,18 @@ def _joined(endpoint: Endpoint) -> set[NetworkName]:
 
 
 def _endpoints(state: CoreState) -> dict[NodeName, Endpoint]:
-    """Where each node is, or was when it was last seen."""
+    """Return each node's current or last known endpoint."""
     row = state.cache.view
     found = {} if row is None else {m.node: m.endpoint for m in row.view.members}
     found.update((agent.node, agent.hello.endpoint) for agent in state.agents)
     return {node: found[node] for node in sorted(state.cache.nodes) if node in found}
 
 
-# ---- how they are
+# ---- Health
 
 
 def conditions(state: CoreState) -> dict[NetworkName, Condition]:
-    """Every network of the configuration, from what the members report of their routes."""
+    """Return the health of every configured network, from the members' route reports."""
     endpoints = _endpoints(state)
     here = {node: state.node_state(node) in HERE for node in endpoints}
     reports = _reports(state)
@@ -168,7 +168,7 @@ def conditions(state: CoreState) -> dict[NetworkName, Condition]:
 
 
 def _reports(state: CoreState) -> dict[NetworkName, list[Reach]]:
-    """What members say of the networks on which any route is down; the others are whole."""
+    """Return the route reports for networks with a route down. All others are healthy."""
     members = [a for a in state.agents if state.in_held_view(a.node, a.incarnation)]
     down = {route.network for agent in members for route in agent.routes if not route.up}
     found: dict[NetworkName, list[Reach]] = {network: [] for network in down}
@@ -179,7 +179,7 @@ def _reports(state: CoreState) -> dict[NetworkName, list[Reach]]:
     return found
 
 
-# ---- as people see them
+# ---- Status data
 
 
 def networks_data(state: CoreState) -> tuple[Data, ...]:
@@ -230,7 +230,7 @@ def migration_networks_data(state: CoreState) -> Data:
 def _warnings(
     state: CoreState, setting: MigrationNetworksRow, now: Mapping[NetworkName, Condition]
 ) -> tuple[str, ...]:
-    """What an operator ought to know of the order that follows from `setting`."""
+    """Return warnings about the migration order that results from `setting`."""
     networks = {n.name: n for n in networks_of(state)}
     order = [networks[n] for n in migration_order(state, setting, now) if n in networks]
     if not order:
@@ -244,14 +244,16 @@ def _warnings(
         )
     if first.gateway:
         found.append(
-            f"Live migration uses network {first.name}, which has a default gateway and serves"
-            " management: put a private network before it."
+            f"Live migration uses network {first.name}, which has a default gateway and carries "
+            "management traffic: put a private network before it."
         )
     found += [
-        f"Network {n.name} has role 0: nothing tells whether it is up until a migration tries it."
+        f"Network {n.name} has role 0: its state is unknown until a migration tries it."
         for n in order
         if n.role == 0
     ]
     if len(order) == 1:
-        found.append(f"Network {first.name} is the only one: there is none to turn to if it fails.")
+        found.append(
+            f"Network {first.name} is the only migration network: there is no fallback if it fails."
+        )
     return tuple(found)

@@ -1,4 +1,4 @@
-"""Virtual switches: a VM is on one by its name, and goes only where one of that name is."""
+"""Virtual switch checks: a VM can run only on nodes that have a switch of the same name."""
 
 from coordinator.requests import Declined
 from coordinator.txn.state import CoreState
@@ -6,7 +6,7 @@ from protocol.names import NodeName, VmName, VmSpec
 
 
 def has(state: CoreState, node: NodeName, spec: VmSpec) -> bool:
-    """`node` says that it has the VM's switch; who cannot be asked has none."""
+    """Return whether `node` reports the VM's switch. A disconnected node has no switches."""
     if not spec.switch:
         return True
     agent = state.agents.at(node)
@@ -14,36 +14,42 @@ def has(state: CoreState, node: NodeName, spec: VmSpec) -> bool:
 
 
 def without(state: CoreState, spec: VmSpec) -> set[NodeName]:
-    """The nodes that lack the VM's switch."""
+    """Return the nodes that lack the VM's switch."""
     return {node for node in state.cache.nodes if not has(state, node, spec)}
 
 
 def check(state: CoreState, node: NodeName, vm: VmName, spec: VmSpec) -> Declined | None:
-    """Why the VM cannot be on `node`, as far as its network is concerned."""
+    """Decline if `node` lacks the VM's switch."""
     if has(state, node, spec):
         return None
     there = sorted(set(state.cache.nodes) - without(state, spec))
-    choose = f"choose {' or '.join(there)}" if there else "no other node has one either"
+    choose = (
+        f"choose {' or '.join(there)}"
+        if there
+        else "use another switch, since no other node has this one either"
+    )
     message = (
-        f"Node {node} has no virtual switch {spec.switch!r}, which VM {vm} is on (21502): "
-        f"make one of that name there, or {choose}."
+        f"Node {node} has no virtual switch {spec.switch!r}, which VM {vm} uses (21502): create a "
+        f"switch with that name there, or {choose}."
     )
     return Declined(409, "no-switch", message)
 
 
 def why_nowhere(state: CoreState, spec: VmSpec, but: NodeName | None = None) -> str:
-    """Why no node but `but` can have the VM, if that is for want of its switch; else empty."""
+    """Return a reason if no node except `exclude` has the VM's switch, or an empty string."""
     if not set(state.cache.nodes) - without(state, spec) - {but}:
         other = "other " if but else ""
-        return f"no {other}node has a virtual switch {spec.switch!r}, which it is on"
+        return f"no {other}node has a virtual switch {spec.switch!r}, which it uses"
     return ""
 
 
 def check_anywhere(
     state: CoreState, vm: VmName, spec: VmSpec, but: NodeName | None = None
 ) -> Declined | None:
-    """Why nobody but `but` can have the VM, as far as its network is concerned."""
+    """Decline if no node except `exclude` has the VM's switch."""
     if not spec.switch or not (why := why_nowhere(state, spec, but)):
         return None
-    message = f"VM {vm} can go nowhere: {why} (21502): make one of that name elsewhere."
+    message = (
+        f"VM {vm} cannot be placed: {why} (21502). Create a switch with that name on another node."
+    )
     return Declined(409, "no-switch", message)

@@ -1,4 +1,4 @@
-"""Which address a VM has where clients find it, and why it can have none."""
+"""Allocates IP addresses to VMs that serve clients."""
 
 from dataclasses import replace
 from ipaddress import IPv4Address, IPv4Network
@@ -12,36 +12,37 @@ from protocol.units import exact_size
 from protocol.workload import SERVICE_BYTES_MIN
 
 FOR_CLIENTS = 3
-ANSWERS = "Workload service answers clients at an address of the VM's own"
+ANSWERS = "The service workload needs its own address for clients"
 
 
 def network_of_clients(state: CoreState) -> Network | None:
-    """Where VMs have their addresses: the first network for clients."""
+    """Return the network for VM addresses: the first with the client role."""
     return next((one for one in networks_of(state) if one.role == FOR_CLIENTS), None)
 
 
 def with_address(state: CoreState, spec: VmSpec) -> VmSpec | Declined:
-    """The specification with an address for good, if its guest answers clients.
+    """Return `spec` with a permanent address if its guest serves clients, or a refusal.
 
-    It is the highest that is free on its network, since hosts count from the other end.
+    The highest free address is used, because nodes are numbered from the bottom.
     """
     if spec.workload.name != "service":
         return spec
     if not spec.switch:
-        message = f"{ANSWERS}, on a virtual switch: name one with --switch."
+        message = f"{ANSWERS}, on a virtual switch: specify one with --switch."
         return Declined(422, "no-address", message)
     if spec.memory_bytes < SERVICE_BYTES_MIN:
-        message = f"Workload service needs a VM of at least {exact_size(SERVICE_BYTES_MIN)}."
+        message = f"The service workload needs a VM of at least {exact_size(SERVICE_BYTES_MIN)}."
         return Declined(422, "bad-memory", message)
     network = network_of_clients(state)
     if network is None:
-        message = f"{ANSWERS}, and no network here is for clients (ClusterAndClient): make one so."
+        message = f"{ANSWERS}, but no network allows clients: give one the role ClusterAndClient."
         return Declined(409, "no-address", message)
     subnet, taken = IPv4Network(network.vms or network.subnet), _taken(state, network)
     if not network.vms and any(address not in subnet for address in taken):
         message = (
-            f"{ANSWERS}, and this lab has no relay that could take them to it: give its nodes "
-            "`switches` in the topology, and hvlab up starts one; or start it with --fabric netns."
+            f"{ANSWERS}, but this lab has no relay to forward their traffic: give its nodes "
+            "`switches` in the topology so that hvlab up starts one, or start the lab with "
+            "--fabric netns."
         )
         return Declined(409, "no-address", message)
     taken |= {IPv4Address(vm.spec.address) for vm in state.cache.vms.values() if vm.spec.address}
@@ -50,13 +51,13 @@ def with_address(state: CoreState, spec: VmSpec) -> VmSpec | Declined:
     numbers = range(last, int(subnet.network_address), -1)
     free = next((one for one in map(IPv4Address, numbers) if one not in taken), None)
     if free is None:
-        message = f"Every address of {network.name} ({subnet}) is taken: delete a VM that has one."
+        message = f"Every address of {network.name} ({subnet}) is in use: delete a VM that has one."
         return Declined(409, "no-address", message)
     return replace(spec, address=str(free))
 
 
 def _taken(state: CoreState, network: Network) -> set[IPv4Address]:
-    """What nodes have on that network."""
+    """Return the nodes' addresses on the network."""
     return {
         IPv4Address(address)
         for node in state.cache.nodes

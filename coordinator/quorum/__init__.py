@@ -1,1 +1,4 @@
-"""Votes: who has how many, what they decide, and the witness among them."""
+"""Quorum: vote counting and assignment, witness arbitration, and forced quorum.
+
+Start with `majority.py` for counting and `assignment.py` for the modes and dynamic quorum.
+"""

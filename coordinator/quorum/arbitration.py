@@ -1,10 +1,10 @@
-"""Who carries the witness's vote, and who is asked to take it when nobody does.
+"""Witness arbitration: who holds the witness's vote, and whom to ask when nobody does.
 
-A node contends for the witness by itself when its vote would keep a lease. That is not enough for a
-coordinator: after a restart of everything nobody has a view to contend in, and a cluster that has
-its majority without the witness is better off with a vote to spare. So whoever leads, or would if
-it had the witness's vote, asks one node after the other. Asking gives no right: a witness that
-somebody holds is taken only when its holder's promises have run out, which the nodes see to.
+A node contends for the witness on its own when it needs the vote to keep its lease. That is not
+enough: after a full restart no node has a view, and a cluster with a node majority still benefits
+from a spare vote. So the leader, or a coordinator that lacks only the witness's vote, asks the
+nodes one at a time. The request grants no rights: nodes take over a held witness only after its
+holder's lease grants have expired.
 """
 
 from collections.abc import Iterable, Mapping, Set
@@ -16,12 +16,13 @@ from coordinator.txn.state import CoreState
 from protocol.names import NodeName, VoteConfig, WitnessState
 
 HOLDING = (WitnessState.HELD, WitnessState.NEWER)
-"""The states of a node that holds the witness; in the second one it may not carry its vote yet."""
+"""States in which a node holds the witness. In NEWER it may not use the vote yet."""
 
 
 def vote_configs(state: CoreState) -> list[VoteConfig]:
-    """The configuration that is to hold, and the one that holds if it is another; none without a
-    cluster. A forced one stands alone: that the others do not count is what was sworn.
+    """Return the active vote configurations: the newest, then the committed one if it differs.
+
+    A forced configuration is the only active one. Without a cluster the list is empty.
     """
     row = state.cache.view
     if row is None:
@@ -33,10 +34,10 @@ def vote_configs(state: CoreState) -> list[VoteConfig]:
 
 
 def holders(state: CoreState, config: VoteConfig) -> set[NodeName]:
-    """Connected nodes that say that they hold the witness of `config`.
+    """Return the connected nodes that report holding the witness of `config`.
 
-    Who holds it may have said so under the configuration before, and have acknowledged the newest
-    view with it since then.
+    A holder may have reported under the previous configuration and since acknowledged the newest
+    view with the witness.
     """
     row = state.cache.view
     if config.witness is None or row is None:
@@ -54,22 +55,22 @@ def holders(state: CoreState, config: VoteConfig) -> set[NodeName]:
 
 
 def with_witness(state: CoreState, config: VoteConfig, nodes: Set[NodeName]) -> bool:
-    """Whether one of `nodes` holds the witness of `config`."""
+    """Return whether one of `nodes` holds the witness of `config`."""
     return not holders(state, config).isdisjoint(nodes)
 
 
 def have_quorum(
     state: CoreState, nodes: Set[NodeName], letting_go: Set[NodeName] = frozenset()
 ) -> bool:
-    """Whether `nodes` could make a view hold: quorums of all configurations that have a say.
+    """Return whether `nodes` have quorum in every active configuration, and so can commit a view.
 
-    The witness counts only if one of them holds it now. One that they might still take does not:
-    its holder may be alive on the other side, with a lease that rests on it, and a view without
-    that holder would end a life for which no other can be started. Members that need the witness
-    contend for it, and once they hold it the view can be written.
+    The witness counts only if one of them holds it now. Otherwise its holder may be alive across a
+    partition with a lease that depends on it, and a view without that holder would end an
+    incarnation whose VMs cannot be restarted. Members that need the witness contend for it, and the
+    view is written once they hold it.
 
-    A holder among those who are `letting_go` has nothing left to lose, and keeps the witness until
-    that very view ends its life: then one of `nodes` takes it.
+    A holder in `releasing` also counts: it owns nothing, and keeps the witness only until this view
+    removes it. One of `nodes` then takes over.
     """
     return all(
         majority.has_quorum(config, nodes, with_witness(state, config, nodes | letting_go))
@@ -78,7 +79,7 @@ def have_quorum(
 
 
 def could_decide(state: CoreState, nodes: Set[NodeName]) -> bool:
-    """Whether `nodes` would have quorums if they held the witness, which may be gone."""
+    """Return whether `nodes` would have quorum if they held the witness, which may be lost."""
     return all(
         majority.has_quorum(config, nodes, config.witness is not None)
         for config in vote_configs(state)
@@ -87,7 +88,7 @@ def could_decide(state: CoreState, nodes: Set[NodeName]) -> bool:
 
 @dataclass(slots=True)
 class Arbitration:
-    """One node is asked at a time; the next one when it cannot, or its time is over."""
+    """Asks one node at a time to acquire the witness, moving on after a failure or timeout."""
 
     asked: NodeName | None = None
     asked_at: float = float("-inf")
@@ -96,7 +97,7 @@ class Arbitration:
     def next(
         self, now: float, agents: Iterable[Agent], delay_s: float, arbitration_max_s: float
     ) -> Agent | None:
-        """Whom to ask now, of those who are heard and may be asked; None while one is at it."""
+        """Return the agent to ask now, or None if one is still trying or none is available."""
         candidates = {agent.node: agent for agent in agents}
         since = now - self.asked_at
         timeout_s = delay_s if self._failed(candidates) else arbitration_max_s
@@ -114,12 +115,12 @@ class Arbitration:
         return best
 
     def _failed(self, candidates: Mapping[NodeName, Agent]) -> bool:
-        """Whoever is asked says soon that it cannot reach the witness, if that is so."""
+        """Return whether the node that was asked reports the witness as unreachable."""
         agent = None if self.asked is None else candidates.get(self.asked)
         return agent is not None and _unreachable(agent)
 
     def settle(self) -> None:
-        """The witness is held: nobody need be asked, and the next time all may be."""
+        """Reset after the witness was acquired, so that all nodes are candidates next time."""
         self.asked, self.asked_at = None, float("-inf")
         self.tried.clear()
 

@@ -1,8 +1,8 @@
-"""How votes are dealt: by mode, weight and personality; and what would lose the quorum.
+"""Vote assignment by mode, weight and personality, and checks against losing quorum.
 
-2008 R2 is static: every configured node has its weight as its vote, up or down. 2012 deals anew
-after each change of membership that came to hold: only who is up has a vote. 2012 R2 keeps the sum
-odd, too, by the witness where there is one and else by one node that goes without.
+2008 R2 is static: each configured node votes with its weight, up or down. 2012 adds dynamic quorum:
+after each committed membership change, only nodes that are up have a vote. 2012 R2 also keeps the
+total odd, by toggling the witness's vote or, without a witness, by removing one node's vote.
 """
 
 from collections.abc import Mapping, Set
@@ -21,6 +21,7 @@ from protocol.names import (
     Witness,
     WitnessKind,
 )
+from protocol.units import plural
 
 WITNESS_OF = {
     QuorumMode.NODE_MAJORITY: None,
@@ -28,11 +29,11 @@ WITNESS_OF = {
     QuorumMode.NODE_AND_SHARE: WitnessKind.SHARE,
     QuorumMode.DISK_ONLY: WitnessKind.DISK,
 }
-"""Which kind of witness each mode goes with."""
+"""The kind of witness that each mode requires."""
 
 
 def default_mode(nodes: int, witness: WitnessKind | None) -> QuorumMode:
-    """The mode that fits; an even number without a witness has to make do with a node majority."""
+    """Return the default mode. An even node count without a witness gets node majority."""
     if nodes % 2 == 1 or witness is None:
         return QuorumMode.NODE_MAJORITY
     if witness is WitnessKind.DISK:
@@ -50,9 +51,11 @@ def config_for(
     *,
     keeps_odd: bool = True,
 ) -> VoteConfig:
-    """The votes of `mode`. `up`: the nodes that are up, where votes are dealt by that (2012); None
-    where they are not. With `keeps_odd` (2012 R2) a witness counts only beside an even number, and
-    `goes_without` has no vote when an even number has no witness.
+    """Build the vote configuration for `mode`.
+
+    `up` is the set of nodes that are up under dynamic quorum (2012), or None for static votes. With
+    `keeps_odd` (2012 R2), the witness votes only if the node votes are even; without a witness,
+    `tie_breaker` then loses its vote.
     """
     votes = {node: 0 if mode is QuorumMode.DISK_ONLY else w for node, w in weights.items()}
     counted = 0 if witness is None else 1
@@ -67,7 +70,7 @@ def config_for(
 
 
 def next_index(state: CoreState) -> int:
-    """Above every vote configuration that the store or anybody else has told of."""
+    """Return an index above every vote configuration that is stored or was reported."""
     known = [config.index for config in vote_configs(state)]
     return max([*known, state.highest_index], default=0) + 1
 
@@ -81,9 +84,10 @@ def next_config(
     up: Set[NodeName] | None = None,
     ends_force: bool = False,
 ) -> VoteConfig:
-    """The configuration that follows: without a node, with other weights (of a node that joins,
-    too), or in another mode. `up` are the members of the view that it comes with. Forced votes stay
-    until that ends, or a mode is set.
+    """Return the next vote configuration, with a node removed, new weights or a new mode.
+
+    `weights` may include a joining node. `up` lists the members of the accompanying view. Forced
+    votes persist unless `ends_force` or `mode` is given.
     """
     row = state.cache.view
     assert row is not None
@@ -116,7 +120,7 @@ def _personality(state: CoreState) -> Personality:
 
 
 def has_configured_quorum(state: CoreState, nodes: Set[NodeName]) -> bool:
-    """Whether `nodes` would have a quorum if every configured node had its weight as its vote."""
+    """Return whether `nodes` would have quorum if every configured node voted with its weight."""
     row = state.cache.view
     if row is None:
         return False
@@ -128,8 +132,10 @@ def has_configured_quorum(state: CoreState, nodes: Set[NodeName]) -> bool:
 def _goes_without(
     state: CoreState, weights: Mapping[NodeName, int], up: Set[NodeName]
 ) -> NodeName | None:
-    """Who has no vote if one must go without: the one that LowerQuorumPriorityNodeID names if it
-    is up and has a vote, else the one with the highest id.
+    """Return the node that loses its vote to break a tie.
+
+    That is the one named by LowerQuorumPriorityNodeID if it is up and has a vote, otherwise the
+    voter with the highest id.
     """
     cluster, nodes = state.cache.cluster, state.cache.nodes
     named = dict(cluster.properties).get("LowerQuorumPriorityNodeID", 0) if cluster else 0
@@ -142,7 +148,7 @@ def _goes_without(
 
 
 def present(state: CoreState) -> set[NodeName]:
-    """Members that can acknowledge a view now."""
+    """Return the members that can acknowledge a view now."""
     row = state.cache.view
     members: tuple[Member, ...] = () if row is None else row.view.members
     return {
@@ -154,16 +160,15 @@ def present(state: CoreState) -> set[NodeName]:
 
 
 def why_not(state: CoreState, config: VoteConfig, nodes: Set[NodeName]) -> Declined | None:
-    """Why `nodes` cannot change the votes to `config` now: quorums of what holds and of what is to
-    come are needed.
+    """Decline a change to `config` unless `nodes` have quorum both before and after it.
 
-    A witness that comes new with `config` does not count: nobody holds it, and if its path is
-    wrong nobody ever will. One that goes with the change does not, either: the acknowledgement
-    that it carries is one of the new configuration's witness.
+    A witness that the change adds does not count: nobody holds it yet, and nobody ever will if its
+    path is wrong. A witness that the change removes does not count either, because acknowledgements
+    refer to the new configuration's witness.
     """
     row = state.cache.view
     if row is not None and (not row.holds or state.now < state.calm_until):
-        message = "The membership is changing just now: ask again in some seconds."
+        message = "The membership is changing: retry in a few seconds."
         return Declined(409, "view-pending", message)
     for known in (*vote_configs(state), config):
         carried = known.witness == config.witness and with_witness(state, known, nodes)
@@ -172,24 +177,24 @@ def why_not(state: CoreState, config: VoteConfig, nodes: Set[NodeName]) -> Decli
             return Declined(
                 409,
                 "quorum-would-be-lost",
-                f"The change would lose the quorum: {have} votes would be there and"
-                f" {known.needed} are needed. {_way_out(known)} first (5954).",
+                f"The change would lose quorum: {plural(have, 'vote')} present, {known.needed} "
+                f"needed. {_way_out(known)} first (5954).",
             )
     return None
 
 
 def _way_out(short: VoteConfig) -> str:
-    """What would let a change come through that `short` refuses."""
+    """Return the remedy for a change that lacks quorum in the given configuration."""
     if short.mode is QuorumMode.DISK_ONLY:
         return f"Set {QuorumMode.NODE_AND_DISK.value} with the same disk"
-    return "Start more nodes, or mend the witness,"
+    return "Start more nodes or repair the witness"
 
 
 def would_lose_quorum(state: CoreState, leaving: NodeName, evict: bool = False) -> Declined | None:
-    """Why `leaving` must not be stopped, or evicted: the members that stay would be too few.
+    """Decline to stop or evict `leaving` if the remaining members would lack quorum.
 
-    A node that is stopped keeps its votes where they are static, and hands them over where they are
-    not. It lets go of the witness, which another takes.
+    A stopped node keeps its vote under static quorum and gives it up under dynamic quorum. If it
+    holds the witness, another node takes that over.
     """
     row = state.cache.view
     if row is None:
@@ -211,7 +216,7 @@ def would_lose_quorum(state: CoreState, leaving: NodeName, evict: bool = False) 
         return Declined(
             409,
             "quorum-would-be-lost",
-            f"Without node {leaving} the quorum would be lost: {have} votes would be left and"
-            f" {config.needed} are needed. Start more nodes{way} before it is {word}{number}.",
+            f"Quorum would be lost without node {leaving}: {plural(have, 'vote')} left, "
+            f"{config.needed} needed. Start more nodes{way} before it is {word}{number}.",
         )
     return None

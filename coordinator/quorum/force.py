@@ -1,11 +1,10 @@
-"""Forcing the quorum: the one decision that is ever made without one.
+"""Forced quorum: the only decision that is ever made without a quorum.
 
-Nothing is decided without a quorum. This is the only exception, and it is made aloud: an operator
-names connected nodes and swears that no other node of the cluster runs anything. From then on the
-votes of these nodes alone count, until nodes with a quorum of the configured votes are members
-again. What protects the guests is the oath, and one thing besides: the forced view comes to hold,
-and VMs of others are started, only when every promise that the named nodes may have given to
-others has run out.
+An operator names connected nodes and confirms that no other node of the cluster is running
+anything. From then on only those nodes vote, until the members again have a quorum of the
+configured votes. Guests are protected by that confirmation and by one more rule: the forced view is
+committed, and other nodes' VMs are restarted, only after every lease grant that the named nodes may
+have given has expired.
 """
 
 from dataclasses import dataclass
@@ -29,13 +28,13 @@ from coordinator.txn.view_history import left_by, next_number
 from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
 from protocol.names import View, VoteConfig
 
-REASON = "the quorum was forced without it"
+REASON = "quorum was forced without it"
 
 
 def why_not_forced(state: CoreState, body: ForceQuorum) -> Declined | None:
-    """Why the quorum cannot be forced on these nodes now."""
+    """Return why quorum cannot be forced on these nodes now, or None."""
     if not body.nodes or len(set(body.nodes)) != len(body.nodes):
-        message = "Name the nodes that the cluster is to run on, each once."
+        message = "List the nodes to run the cluster on, each once."
         return Declined(422, "bad-nodes", message)
     for node in body.nodes:
         if node not in state.cache.nodes:
@@ -43,9 +42,10 @@ def why_not_forced(state: CoreState, body: ForceQuorum) -> Declined | None:
     if not body.oath:
         others = [node for node in sorted(state.cache.nodes) if node not in body.nodes]
         message = (
-            f"Running on {', '.join(body.nodes)} without a quorum is safe only if nothing runs"
-            f" anywhere else. Swear that {', '.join(others) or 'no other node'} is off or stopped,"
-            " and stays so until it joins again (oath); otherwise VMs may run twice."
+            f"Running on {', '.join(body.nodes)} without quorum is safe only if nothing runs "
+            "anywhere else; otherwise VMs may run twice. Make sure that every other node "
+            f"({', '.join(others) or 'none'}) is off or stopped and stays so until it rejoins, "
+            "then pass --confirm."
         )
         return Declined(409, "oath-missing", message)
     for node in body.nodes:
@@ -57,21 +57,21 @@ def why_not_forced(state: CoreState, body: ForceQuorum) -> Declined | None:
 
 @dataclass(frozen=True, slots=True)
 class NotForced(RequestPlan):
-    """A quorum leads, so there is nothing to force."""
+    """Decline a request to force quorum on a coordinator that already leads."""
 
     request: RequestId
 
     def prepare(self, core_state: CoreState) -> Declined:
         if core_state.cache.cluster is None:
-            message = "There is no cluster whose quorum could be forced: form one first."
+            message = "There is no cluster to force quorum on: form one first."
             return Declined(409, "no-cluster", message)
-        message = "The cluster has its quorum and decides: start or join nodes in the ordinary way."
+        message = "The cluster already has quorum: start or join nodes normally."
         return Declined(409, "quorum-present", message)
 
 
 @dataclass(frozen=True, slots=True)
 class Force(RequestPlan):
-    """The forced view. Written before anything else under the term of who leads by it."""
+    """Write the forced view. This is the first write of the new leader's term."""
 
     request: RequestId
     body: ForceQuorum
@@ -80,7 +80,7 @@ class Force(RequestPlan):
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         row = core_state.cache.view
         if row is None:
-            return Declined(409, "no-cluster", "There is no cluster whose quorum could be forced.")
+            return Declined(409, "no-cluster", "There is no cluster to force quorum on.")
         if refusal := why_not_forced(core_state, self.body):
             return refusal
         now, nodes = row.view.votes, tuple(sorted(self.body.nodes))
@@ -117,7 +117,7 @@ class Force(RequestPlan):
 
 @dataclass(frozen=True, slots=True)
 class Unforce(InternalPlan):
-    """Back to the configured votes: enough nodes are members again."""
+    """Return to the configured votes once enough nodes are members again."""
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         config = unforced(core_state)
@@ -131,16 +131,16 @@ class Unforce(InternalPlan):
 
 
 def revote(state: CoreState) -> Unforce | Reweigh | None:
-    """What the votes call for by themselves, once the membership is at rest."""
+    """Return the automatic vote change that is due once the membership is stable, if any."""
     if unforced(state) is not None:
         return Unforce()
     return Reweigh() if reweighed(state) is not None else None
 
 
 def unforced(state: CoreState) -> VoteConfig | None:
-    """The ordinary votes, if members that are here have a quorum of them while forced ones count.
+    """Return the normal votes if quorum is forced and the responsive members satisfy them.
 
-    In disk-only mode nobody holds a disk that has no vote: there an operator sets a mode again.
+    In disk-only mode nobody holds a disk that has no vote, so an operator must set a mode again.
     """
     row = state.cache.view
     if row is None or not row.view.votes.forced:

@@ -1,8 +1,8 @@
-"""Quorum: more than half of all configured votes, of nodes and of the witness, up or down.
+"""Vote counting. Quorum is more than half of all configured node and witness votes.
 
-One sum serves the four modes of the field, because the mode is only how the votes were dealt: in
-disk-only mode no node has any and the witness has the only one. The witness is no node and cannot
-be heard; its vote counts where the node that holds it is.
+One sum covers all four Windows quorum modes, because a mode only determines how votes are assigned:
+in disk-only mode the witness has the only vote. The witness sends no heartbeats, so its vote counts
+with the node that holds it.
 """
 
 from collections.abc import Collection, Mapping, Set
@@ -11,23 +11,23 @@ from protocol.names import NodeName, VoteConfig
 
 
 def votes_of(config: VoteConfig, nodes: Set[NodeName], witness: bool = False) -> int:
-    """The votes that `nodes` and, if it is with them, the witness have. Strangers have none."""
+    """Return the votes of `nodes`, plus the witness's if `witness`. Unknown nodes have none."""
     carried = config.witness_votes if witness else 0
     return carried + sum(votes for node, votes in config.votes if node in nodes)
 
 
 def has_quorum(config: VoteConfig, nodes: Set[NodeName], witness: bool = False) -> bool:
-    """More than half of all votes; without any votes nobody ever has it."""
+    """Return whether the votes are a majority. A configuration without votes has no quorum."""
     return votes_of(config, nodes, witness) >= config.needed
 
 
 def quorum_since(
     config: VoteConfig, heard_at: Mapping[NodeName, float], holders: Collection[NodeName] = ()
 ) -> float:
-    """The latest time since when voters with a quorum have been heard, or -inf.
+    """Return the latest time at or after which a quorum of voters has responded, or -inf.
 
-    The witness is heard with its holder. Where several say that they hold it (one of them has not
-    noticed its loss yet), its vote counts once, with the one that was heard last.
+    The witness responds with its holder. If several nodes claim it, because one has not yet noticed
+    losing it, its vote counts once, with the most recent of them.
     """
     voters = [(heard_at[node], votes) for node, votes in config.votes if node in heard_at]
     carried = max((heard_at[node] for node in holders if node in heard_at), default=None)

@@ -1,7 +1,7 @@
-"""The transactions that change who has how many votes while the cluster runs.
+"""Plans that change the votes of a running cluster.
 
-All of them are one thing: a view of the same members under another vote configuration, which holds
-once quorums of the old and of the new live by it.
+Each writes a view with the same members and a new vote configuration. The view is committed once
+quorums of both the old and the new configuration acknowledge it (joint consensus).
 """
 
 from dataclasses import dataclass, replace
@@ -20,11 +20,11 @@ from coordinator.txn.view_history import next_number
 from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
 from protocol.names import NodeName, QuorumMode, View, VoteConfig
 
-NO_CLUSTER = Declined(409, "no-cluster", "There is no cluster whose votes could be changed.")
+NO_CLUSTER = Declined(409, "no-cluster", "There is no cluster to change votes in: form one first.")
 
 
 def changed_view(state: CoreState, config: VoteConfig) -> dict[str, Any]:
-    """The VIEW row of the same members under `config`."""
+    """Return the data of a view row with the same members and the votes of `config`."""
     row = state.cache.view
     assert row is not None
     view = View(next_number(state), row.view.members, config)
@@ -33,7 +33,7 @@ def changed_view(state: CoreState, config: VoteConfig) -> dict[str, Any]:
 
 @dataclass(frozen=True, slots=True)
 class ChangeQuorum(RequestPlan):
-    """Set-ClusterQuorum: another mode or witness."""
+    """Set-ClusterQuorum: change the mode or the witness."""
 
     request: RequestId
     body: SetQuorum
@@ -73,7 +73,7 @@ class ChangeQuorum(RequestPlan):
 
 @dataclass(frozen=True, slots=True)
 class Weigh(RequestPlan):
-    """NodeWeight: a node's vote is taken away, or given back. It owns what it owned."""
+    """Set NodeWeight, which removes or restores a node's vote. Ownership is unaffected."""
 
     request: RequestId
     body: SetWeight
@@ -87,12 +87,12 @@ class Weigh(RequestPlan):
         if known is None:
             return preconditions.unknown_node(core_state, node)
         if self.body.weight not in (0, 1):
-            message = f"{self.body.weight} is no weight of a node: give 0 or 1 (5954)."
+            message = f"Invalid node weight {self.body.weight}: expected 0 or 1 (5954)."
             return Declined(422, "bad-weight", message)
         if row.view.votes.mode is QuorumMode.DISK_ONLY:
             message = (
-                "In disk-only mode no node has a vote, so none can be weighed (5954): choose"
-                " another mode first."
+                "Nodes have no votes in disk-only mode, so their weight cannot be set (5954): "
+                "choose another mode first."
             )
             return Declined(409, "disk-only", message)
         if known.weight == self.body.weight:
@@ -113,7 +113,7 @@ class Weigh(RequestPlan):
 
 @dataclass(frozen=True, slots=True)
 class Reweigh(InternalPlan):
-    """Dynamic quorum: deal the votes anew among those who are up now."""
+    """Dynamic quorum: reassign the votes among the nodes that are up."""
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         config = reweighed(core_state)
@@ -126,9 +126,9 @@ class Reweigh(InternalPlan):
 
 
 def reweighed(state: CoreState) -> VoteConfig | None:
-    """The votes as dynamic quorum would have them; None if they are so, or cannot be changed now.
+    """Return the votes that dynamic quorum calls for, or None if no change is due or possible.
 
-    Who was forced to run without a quorum keeps those votes until that ends.
+    Forced votes are not adjusted.
     """
     row = state.cache.view
     if row is None or not is_dynamic(state) or row.view.votes.forced:
@@ -140,7 +140,7 @@ def reweighed(state: CoreState) -> VoteConfig | None:
 
 
 def up_of(state: CoreState) -> set[NodeName]:
-    """Members that are to go on as such: one that is being stopped hands its vote over first."""
+    """Return the members that are staying. A stopping node gives up its vote before it leaves."""
     row, nodes = state.cache.view, state.cache.nodes
     members = () if row is None else row.view.members
     return {m.node for m in members if m.node not in nodes or not nodes[m.node].stopped}
@@ -163,11 +163,11 @@ def _same(one: VoteConfig, other: VoteConfig) -> bool:
 
 
 def _why_disk_alone(before: VoteConfig, after: VoteConfig) -> Declined | None:
-    """The last vote is given to a disk only when the nodes have shown that they reach it."""
+    """Allow disk-only mode only with the current witness, which nodes are known to reach."""
     if after.mode is not QuorumMode.DISK_ONLY or before.witness == after.witness:
         return None
     message = (
-        "With this disk as the only voter nobody would have a quorum before a node has taken it:"
-        f" set {QuorumMode.NODE_AND_DISK.value} with the same disk first."
+        "With this disk as the only voter there would be no quorum until a node acquires it: set "
+        f"{QuorumMode.NODE_AND_DISK.value} with the same disk first."
     )
     return Declined(409, "quorum-would-be-lost", message)

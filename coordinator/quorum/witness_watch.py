@@ -1,4 +1,4 @@
-"""Keeps the witness in somebody's hands, and tells of it when it is not."""
+"""Ensures that some member holds the witness, and logs changes in its state."""
 
 from collections.abc import Iterable, Sequence
 
@@ -12,7 +12,7 @@ from protocol.names import NodeName, VoteConfig, Witness, WitnessKind, WitnessSt
 
 
 class WitnessWatch:
-    """One for each coordinator: whom it has asked, and who held the witness when it last looked."""
+    """Tracks the arbitration in progress and the last known holder of the witness."""
 
     def __init__(self) -> None:
         self._arbitration = Arbitration()
@@ -20,7 +20,7 @@ class WitnessWatch:
         self._told: set[NodeName] = set()
 
     def keep(self, context: CoreContext) -> None:
-        """While leading: a witness that no member holds is to be taken, needed or not."""
+        """Have a member acquire an unheld witness, even if quorum does not need it. Leader only."""
         state = context.state
         config = wanting(vote_configs(state))
         if config is None:
@@ -37,7 +37,7 @@ class WitnessWatch:
             self.ask(context, members)
 
     def ask(self, context: CoreContext, agents: Iterable[Agent]) -> None:
-        """Ask one of `agents` to take it, if it is time to."""
+        """Ask one of `agents` to acquire the witness, unless an attempt is still in progress."""
         state, timing = context.state, context.state.cache.timing
         config = wanting(vote_configs(state))
         if config is None:
@@ -64,7 +64,7 @@ class WitnessWatch:
         if now != self._held and holder is not None:
             log_entries.append(entries.witness_taken(witness.name, holder))
         elif now is None and self._held is not None and self._held[0] == witness:
-            why = f"node {self._held[1]} does not hold it any more"
+            why = f"node {self._held[1]} no longer holds it"
             log_entries.append(entries.witness_failed(witness.name, why))
         self._held = now
         lost = {
@@ -81,10 +81,10 @@ class WitnessWatch:
 
 
 def wanting(configs: Sequence[VoteConfig]) -> VoteConfig | None:
-    """Of `configs`, the newest first, the one under which a witness with a vote is asked for.
+    """Return the configuration under which to arbitrate, or None if no witness has a vote.
 
-    That is the newest which names it, also if only an older one counts it: a node that lives by the
-    newer one does nothing for the older.
+    `configs` is ordered newest first. The result is the newest that names the voting witness, even
+    if only an older one gives it a vote, because nodes on the newer one ignore the older.
     """
     counted = next((config for config in configs if config.witness and config.witness_votes), None)
     return counted and next(config for config in configs if config.witness == counted.witness)

@@ -1,4 +1,4 @@
-"""Which witness a cluster may have: of the kind of its mode, and in a place that outlives nodes."""
+"""Witness validation: its kind must match the mode, and its location must survive node loss."""
 
 from collections.abc import Collection
 
@@ -10,25 +10,25 @@ from protocol.disks import witness_disk
 from protocol.names import NodeName, QuorumMode, Witness, WitnessKind
 
 CSV_FOLDER = "clusterstorage"
-"""Every volume of the cluster is a folder in the one of this name."""
+"""Name of the folder that contains all cluster shared volumes, in lower case."""
 
 WORDS = {WitnessKind.DISK: "a disk witness", WitnessKind.SHARE: "a file share witness"}
 
 
 def why_mode_unfit(mode: QuorumMode, witness: Witness | None) -> Declined | None:
-    """Why `mode` cannot go with `witness`."""
+    """Return why `mode` cannot be combined with `witness`, or None."""
     wanted = WITNESS_OF[mode]
     if wanted is None and witness is not None:
         message = (
-            f"{mode.value} goes without a witness: leave {witness.name} out, or choose a mode"
-            " that counts it."
+            f"{mode.value} does not use a witness: omit {witness.name}, or choose a mode that "
+            "uses one."
         )
     elif wanted is not None and witness is None:
-        message = f"{mode.value} counts {WORDS[wanted]}: name it and its folder."
+        message = f"{mode.value} requires {WORDS[wanted]}: specify its name and folder."
     elif wanted is not None and witness is not None and witness.kind is not wanted:
         message = (
-            f"{mode.value} counts {WORDS[wanted]}, and {witness.name} is {WORDS[witness.kind]}:"
-            " give one of the right kind, or choose the mode that fits."
+            f"{mode.value} requires {WORDS[wanted]}, but {witness.name} is {WORDS[witness.kind]}: "
+            "specify a witness of that kind, or choose the matching mode."
         )
     else:
         return None
@@ -38,31 +38,33 @@ def why_mode_unfit(mode: QuorumMode, witness: Witness | None) -> Declined | None
 def why_place_unfit(
     state: CoreState, witness: Witness, nodes: Collection[NodeName]
 ) -> Declined | None:
-    """Why the witness cannot lie where it is: on a volume of the cluster, or on one of `nodes`."""
+    """Decline an invalid witness path, or one on a shared volume or on one of `nodes`."""
     if witness.name and witness_disk(witness.path) is not None:
         return quorum_disk.why_unfit(state, witness)
     parts = _parts(witness.path)
     if not witness.name or not parts or not witness.path.startswith(("/", "\\\\")):
         message = (
-            "A witness has a name and the full path of a folder that every node reaches:"
-            " /share/witness, or \\\\server\\share; or it is a disk of the SAN, by its name."
+            "A witness needs a name and either the absolute path of a folder that every node can "
+            "reach (/share/witness or \\\\server\\share) or the name of a SAN disk."
         )
     elif ".." in parts:
-        message = f"The path {witness.path} of the witness leads upwards: give it without '..'."
+        message = (
+            f"The witness path {witness.path} refers to a parent folder: specify it without '..'."
+        )
     elif CSV_FOLDER in parts:
         message = (
-            f"{witness.path} lies on a cluster shared volume, which needs the quorum itself:"
-            " a witness must lie on a disk of its own (5928)."
+            f"{witness.path} is on a cluster shared volume, which itself depends on quorum: put "
+            "the witness on a dedicated disk (5928)."
         )
     elif node := _node_of(state, witness.path, nodes):
         message = (
-            f"{witness.path} lies on node {node} of this cluster, and its vote would be lost with"
-            " that node: use a server that is none of its nodes (5938)."
+            f"{witness.path} is on node {node} of this cluster, so its vote would be lost with "
+            "that node: use a server outside the cluster (5938)."
         )
     elif any(parts[: len(own)] == own for own in map(_parts, state.config.node_folders) if own):
         message = (
-            f"{witness.path} lies in a folder that belongs to one node of this cluster, and its"
-            " vote would be lost with that node: use a place apart (5938)."
+            f"{witness.path} is in a folder that belongs to one node of this cluster, so its vote "
+            "would be lost with that node: use a separate location (5938)."
         )
     else:
         return None
@@ -74,7 +76,7 @@ def _parts(path: str) -> list[str]:
 
 
 def _node_of(state: CoreState, path: str, nodes: Collection[NodeName]) -> NodeName | None:
-    """The node whose share it is: named by its name, with a domain or without, or by an address."""
+    """Return the node that hosts a UNC path, matched by short name, full name or address."""
     if not path.replace("\\", "/").startswith("//"):
         return None
     host = _parts(path)[0]

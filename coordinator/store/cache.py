@@ -1,4 +1,4 @@
-"""The store's rows, mirrored in memory: what every plan is made from, with their revisions."""
+"""An in-memory mirror of the store's rows and their revisions, from which plans are prepared."""
 
 from collections.abc import Callable, Mapping
 from typing import Any, TypeVar
@@ -43,11 +43,11 @@ PREFIXES = (
     "queued/",
     VALIDATIONS,
 )
-"""What a leader reads when it begins; the event log is not among it, it is only added to."""
+"""Key prefixes that a new leader reads. The event log is append-only and is not cached."""
 
 
 class StoreCache:
-    """Exactly what the store holds, as of the newest answer. Changed by `learn` only."""
+    """The store's content as of the latest result. Modify it only through `apply`."""
 
     def __init__(self) -> None:
         self.revisions: dict[str, int] = {}
@@ -63,13 +63,13 @@ class StoreCache:
         self.deleted: dict[VmName, DeletedRow] = {}
         self.networks: dict[NetworkName, NetworkRow] = {}
         self.migration: MigrationNetworksRow | None = None
-        """None: nobody has set it, the configuration counts."""
+        """None if never set, in which case the startup configuration applies."""
 
         self.disks: dict[DiskId, DiskRow] = {}
         self.gone_disks: dict[DiskId, GoneDiskRow] = {}
         self.left: dict[str, LeftRow] = {}
         self.importing: ImportRow | None = None
-        """A database is being put back, and some rows are of it and some are not."""
+        """Set during a database restore, when the rows are a mix of old and restored ones."""
 
         self.attempts: dict[AttemptId, AttemptRow] = {}
         self.unclosed: dict[AttemptId, AttemptRow] = {}
@@ -84,22 +84,24 @@ class StoreCache:
 
     @property
     def calm_s(self) -> float:
-        """How long no view is proposed after the votes or the clocks have changed: until all that
-        was promised before has run out, also by those whom the newest clocks have not reached.
+        """Length of the quiet period after a change of votes or timing.
+
+        It outlasts every earlier lease grant, including those of nodes that still use older timing.
         """
         longest_s = 0.0 if self.cluster is None else self.cluster.longest_s
         return max(self.timing.outlast_s, longest_s)
 
     def group(self, vm: VmName) -> GroupRow:
-        """One that was never changed has no row."""
+        """Return the VM's group row, or the defaults if it has never been modified."""
         return self.groups.get(vm) or GroupRow(vm)
 
     def revision(self, key: str) -> int:
         return self.revisions.get(key, 0)
 
     def record(self, attempt: AttemptId) -> dict[str, Any]:
-        """A closed attempt as plain data. It never changes, and every copy of the database has it:
-        it is made once.
+        """Return a closed attempt as plain data.
+
+        The result is memoized: it never changes, and every database copy includes it.
         """
         if attempt not in self._records:
             self._records[attempt] = self.attempts[attempt].data()
@@ -109,7 +111,7 @@ class StoreCache:
         self.apply(row.key, row.revision, row.value)
 
     def apply(self, key: str, revision: int, value: Mapping[str, Any] | None) -> None:
-        """The store holds `value` under `key`; None says that it holds nothing there."""
+        """Record that the store holds `value` under `key`. None means that the row is absent."""
         if value is None:
             self.revisions.pop(key, None)
         else:
@@ -153,7 +155,7 @@ class StoreCache:
             case "attempt":
                 self._learn_attempt(AttemptId(int(name)), value)
             case _:
-                self.revisions.pop(key, None)  # events and the term are not planned from
+                self.revisions.pop(key, None)  # plans never read events or the term row
 
     def _learn_validation(self, number: int, value: Mapping[str, Any] | None) -> None:
         self.validations.pop(number, None)
@@ -188,7 +190,7 @@ class StoreCache:
 
 
 def _keep(rows: dict[K, V], key: K, value: Data | None, read: Callable[[Data], V]) -> None:
-    """Under `key` there is what `value` says, or nothing."""
+    """Store the parsed `value` under `key`, or remove the key if `value` is None."""
     rows.pop(key, None)
     if value is not None:
         rows[key] = read(value)

@@ -1,7 +1,7 @@
-"""The cluster database as one value: all rows but the event log, packed for the disk witness.
+"""Serialization of the cluster database, without the event log, for the disk witness.
 
-What comes back is checked as if a stranger had sent it: it is unpacked within bounds, every row is
-read as its kind, and what is written to the store are the rows that were understood.
+A copy read back is untrusted input: decompression is bounded, every row is parsed as its type, and
+only the parsed rows are written to the store.
 """
 
 import zlib
@@ -23,22 +23,22 @@ from protocol.names import ClusterId, Term
 
 FORMAT = 1
 ROWS_BYTES_MAX = 32 * 1024 * 1024
-"""Of all rows, unpacked: a copy of more is none of ours."""
+"""Maximum uncompressed size of a copy. A larger one is rejected."""
 
 ROW_BYTES_MAX = 256 * 1024
 CLOSED_MAX = 1000
-"""Records of migrations that are over, the newest: older ones stay with the store alone."""
+"""Number of most recent closed migrations in a copy. Older ones remain only in the store."""
 
 Rows = dict[str, dict[str, Any]]
 
 
 class Damaged(ValueError):
-    """These bytes are no database that could be put back; the sentence says why."""
+    """The bytes are not a restorable database. The message gives the reason."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Snapshot:
-    """The database as a leader of `term` had it at `revision`, read and understood."""
+    """A parsed copy of the database, as the leader of `term` had it at `revision`."""
 
     term: Term
     revision: int
@@ -47,12 +47,12 @@ class Snapshot:
 
 
 def revision_of(cache: StoreCache) -> int:
-    """The newest transaction that the rows know of."""
+    """Return the highest revision of any cached row."""
     return max(cache.revisions.values(), default=0)
 
 
 def rows_of(cache: StoreCache) -> Rows:
-    """Every row that `book` was read from, but the import's own."""
+    """Return the rows that belong in a database copy. The import marker is not among them."""
     rows: Rows = {COUNTER: cache.counter.data()}
     if cache.cluster is not None:
         rows[CLUSTER] = cache.cluster.data()
@@ -81,18 +81,18 @@ def packed(cache: StoreCache) -> bytes:
 
 
 def unpacked(content: bytes, term: Term, revision: int) -> Snapshot:
-    """What `packed` made of a cluster's database; `Damaged` if it is anything else."""
+    """Parse the output of `serialize`. Raises `InvalidDatabase` for anything else."""
     rows = _rows_in(content)
     cache = StoreCache()
     for key, value in rows.items():
         try:
             cache.apply(key, revision, value)
-        except Exception as error:  # any value may stand where another is wanted
-            raise Damaged(f"row {key} is not of its kind ({error!r})") from error
+        except Exception as error:  # any field may have the wrong type
+            raise Damaged(f"row {key} is malformed ({error!r})") from error
     if cache.cluster is None or cache.view is None:
         raise Damaged("it has no cluster or no view")
     if rows_of(cache).keys() != rows.keys() | {COUNTER}:
-        raise Damaged("its rows are not under their keys")
+        raise Damaged("its row keys do not match the rows")
     return Snapshot(term, revision, cache.cluster.id, cache)
 
 
@@ -101,15 +101,15 @@ def _rows_in(content: bytes) -> Rows:
     try:
         plain = opened.decompress(content, ROWS_BYTES_MAX)
         if not opened.eof:
-            raise Damaged(f"it has more than {ROWS_BYTES_MAX} bytes, or ends before it is whole")
+            raise Damaged(f"it is truncated or larger than {ROWS_BYTES_MAX} bytes")
         format_, listed = msgpack.unpackb(plain, strict_map_key=False)
         rows = {key: value for key, value in listed}
     except Damaged:
         raise
     except (zlib.error, ValueError, TypeError, msgpack.UnpackException) as error:
-        raise Damaged(f"it cannot be unpacked ({error})") from error
+        raise Damaged(f"it cannot be decoded ({error})") from error
     if format_ != FORMAT:
-        raise Damaged(f"its format is {format_}, and this coordinator knows {FORMAT}")
+        raise Damaged(f"it has format {format_}, but this coordinator supports format {FORMAT}")
     for key, value in rows.items():
         _check(key, value)
     return rows
@@ -117,12 +117,12 @@ def _rows_in(content: bytes) -> Rows:
 
 def _check(key: Any, value: Any) -> None:
     if type(key) is not str or type(value) is not dict:
-        raise Damaged("a row has a text for its key and fields for its value")
+        raise Damaged("a row must have a string key and a map as its value")
     try:
         check_key(key)
     except ValueError as error:
         raise Damaged(str(error)) from error
     if not key.startswith(PREFIXES) or key.startswith(IMPORT):
-        raise Damaged(f"no row of the cluster database is called {key}")
+        raise Damaged(f"{key} is not a key of the cluster database")
     if len(pack(value)) > ROW_BYTES_MAX:
-        raise Damaged(f"row {key} has more than {ROW_BYTES_MAX} bytes")
+        raise Damaged(f"row {key} is larger than {ROW_BYTES_MAX} bytes")

@@ -1,4 +1,4 @@
-"""Clustered disks as rows: who may write to each, who owns it, and what it is for."""
+"""Rows for clustered disks: role, owner and the incarnations that may write."""
 
 import enum
 from dataclasses import dataclass
@@ -18,7 +18,7 @@ def gone_disk_key(disk: DiskId) -> str:
 
 
 class DiskState(enum.Enum):
-    """Of the disk's resource, by the words of the field; the owner serves in all but two."""
+    """Windows states of a disk resource. The owner serves the disk in all but Offline."""
 
     OFFLINE = "Offline"
     PENDING = "OnlinePending"
@@ -31,9 +31,9 @@ SERVED = (DiskState.PENDING, DiskState.ONLINE, DiskState.RELEASING)
 
 @dataclass(frozen=True, slots=True)
 class Registrant:
-    """A life that was granted the disk up to this many of its registrations.
+    """An incarnation that was granted the disk, up to registration number `registrations`.
 
-    `fenced_to` above 0: it lives, and its keys up to this generation have to go all the same.
+    If `fenced_to` is above 0, its keys up to that generation must be fenced although it is alive.
     """
 
     incarnation: Incarnation
@@ -43,10 +43,11 @@ class Registrant:
 
 @dataclass(frozen=True, slots=True)
 class DiskRow:
-    """One clustered disk. `owner` is the last one while the state is Offline.
+    """A clustered disk. While it is Offline, `owner` is the last owner.
 
-    `format_as`: a volume with this label is to be made before it is mounted, over what is there
-    with `overwrite`. `leaving`: it goes from the cluster once its owner has released it.
+    `format_as` is the label of a volume to create before mounting; `overwrite` allows formatting
+    over existing content. `leaving` removes the disk from the cluster once its owner has released
+    it.
     """
 
     id: DiskId
@@ -66,7 +67,7 @@ class DiskRow:
     move_to: NodeName | None = None
     leaving: bool = False
     reason: str = ""
-    """Why it is not online, if that is known."""
+    """Why the disk is not online, if known."""
 
     @property
     def name(self) -> DiskName:
@@ -125,9 +126,7 @@ class DiskRow:
 
 @dataclass(frozen=True, slots=True)
 class GoneDiskRow:
-    """What is left of a disk that was removed: its epochs up to this one are used up, and these
-    lives may still have keys on it.
-    """
+    """Tombstone of a removed disk: its last epoch, and incarnations that may still have keys."""
 
     id: DiskId
     epoch: Epoch

@@ -1,4 +1,4 @@
-"""The settings of groups and resources by their names in the field: defaults, ranges, checks."""
+"""Group and resource settings under their Windows names: defaults, ranges and validation."""
 
 import enum
 from collections.abc import Iterable, Mapping
@@ -9,12 +9,13 @@ from coordinator.requests import Declined
 from protocol.suggestions import unknown
 
 NONE = 0xFFFFFFFF
-"""What the field writes for 'not set': the default of the type, no window, never."""
+"""The Windows value for "not set": the type's default, no window, or never."""
 
 
 class OfflineAction(enum.IntEnum):
-    """What becomes of a VM when its group goes offline. Guests have nothing that could shut them
-    down, so whoever asks for that has them turned off.
+    """What happens to a VM when its group goes offline.
+
+    Guests cannot be shut down, so both shutdown actions turn the VM off.
     """
 
     TURN_OFF = 0
@@ -28,7 +29,7 @@ Value = int | str | tuple[str, ...]
 
 @dataclass(frozen=True, slots=True)
 class Number:
-    """A whole number. `also` is allowed besides the range."""
+    """An integer setting. `also` is one extra value that is allowed outside the range."""
 
     default: int
     least: int
@@ -44,7 +45,7 @@ class Text:
 
 @dataclass(frozen=True, slots=True)
 class Names:
-    """A list of names; `of_nodes`: each must be a node of the cluster."""
+    """A list of names. With `of_nodes`, each must be a node of the cluster."""
 
     of_nodes: bool
     default: tuple[str, ...] = ()
@@ -63,7 +64,7 @@ GROUP: Mapping[str, Kind] = {
     "PersistentState": Number(1, 0, 1),
     "PreferredOwners": Names(of_nodes=True),
 }
-"""A FailoverThreshold that is not set stands for one less than there are nodes."""
+"""An unset FailoverThreshold means the node count minus one."""
 
 RESOURCE: Mapping[str, Kind] = {
     "DeadlockTimeout": Number(300_000, 10, NONE, "ms"),
@@ -78,16 +79,16 @@ RESOURCE: Mapping[str, Kind] = {
     "RestartThreshold": Number(1, 0, NONE),
     "RetryPeriodOnFailure": Number(3_600_000, 0, NONE, "ms"),
 }
-"""No PossibleOwners means every node."""
+"""An empty PossibleOwners allows every node."""
 
 LOOKS_ALIVE_MS, IS_ALIVE_MS = 5_000, 60_000
-"""The poll intervals of the resource types, for a resource that has none of its own."""
+"""Default poll intervals, for resources that do not set their own."""
 
 
 def checked(
     kinds: Mapping[str, Kind], settings: Iterable[tuple[str, Any]], nodes: Iterable[str], of: str
 ) -> dict[str, Value] | Declined:
-    """`settings` by their proper names and in their proper types, or why nothing is changed."""
+    """Validate `settings` and return them with canonical names and types, or a refusal."""
     proper = {name.lower(): name for name in kinds}
     by_lower = {node.lower(): node for node in nodes}
     found: dict[str, Value] = {}
@@ -101,7 +102,7 @@ def checked(
             case Number() as number:
                 got = _number(name, number, value)
             case Text():
-                got = value if isinstance(value, str) else _off(name, value, "a text")
+                got = value if isinstance(value, str) else _off(name, value, "a string")
             case Names(of_nodes):
                 got = _names(name, value, by_lower if of_nodes else None)
         if isinstance(got, Declined):
@@ -111,12 +112,12 @@ def checked(
 
 
 def _off(name: str, value: object, right: str) -> Declined:
-    return Declined(422, "out-of-range", f"{name} cannot be {value!r}: it is {right}.")
+    return Declined(422, "out-of-range", f"{name} cannot be {value!r}: expected {right}.")
 
 
 def _number(name: str, kind: Number, value: object) -> int | Declined:
     unit = f" {kind.unit}" if kind.unit else ""
-    right = f"a whole number from {kind.least} to {kind.most}{unit}"
+    right = f"an integer from {kind.least} to {kind.most}{unit}"
     if kind.also is not None:
         right += f", or {kind.also} for none"
     if isinstance(value, bool) or not isinstance(value, int):
@@ -133,6 +134,8 @@ def _names(name: str, value: object, nodes: Mapping[str, str] | None) -> tuple[s
         return tuple(dict.fromkeys(value))
     for node in value:
         if node.lower() not in nodes:
-            message = unknown("node", node, nodes.values(), f"{name} names those of the cluster")
+            message = unknown(
+                "node", node, nodes.values(), f"{name} must list nodes of this cluster"
+            )
             return Declined(404, "unknown-node", message)
     return tuple(dict.fromkeys(nodes[node.lower()] for node in value))

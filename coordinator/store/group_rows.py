@@ -1,4 +1,4 @@
-"""What the store keeps of a group besides its VM: settings, and what has failed how often."""
+"""Group rows: the settings and failure counters of a VM's group."""
 
 import functools
 from collections.abc import Mapping
@@ -10,7 +10,7 @@ from coordinator.store.serialization import Data
 from protocol.names import Incarnation, NodeName, VmName
 
 MACHINE, CONFIGURATION = "machine", "configuration"
-"""The two resources of a group, as its row names them."""
+"""Field names of a group's two resources."""
 
 
 Settings = tuple[tuple[str, Value], ...]
@@ -29,7 +29,7 @@ def _value(kinds: Mapping[str, Kind], settings: Settings, name: str) -> Value:
 
 @functools.lru_cache(maxsize=512)
 def _all(of_group: bool, settings: Settings) -> Mapping[str, Any]:
-    """Every setting with its value, the default ones, too; most groups have only those."""
+    """Return all settings, including defaults. Cached, as most groups use only the defaults."""
     kinds = GROUP if of_group else RESOURCE
     return _plain(tuple((name, _value(kinds, settings, name)) for name in kinds))
 
@@ -45,7 +45,7 @@ def _read(data: Data) -> Settings:
 
 @dataclass(frozen=True, slots=True)
 class ResourceRow:
-    """One resource: what was set of it, and its restarts since the present period began."""
+    """A resource's explicit settings, and its restart count in the current period."""
 
     settings: Settings = ()
     restarts: int = 0
@@ -62,7 +62,7 @@ class ResourceRow:
         return value
 
     def shown(self) -> dict[str, Any]:
-        """Every setting with its value, the default ones, too."""
+        """Return all settings, including defaults."""
         return dict(_all(False, self.settings))
 
     def data(self) -> dict[str, Any]:
@@ -79,12 +79,12 @@ class ResourceRow:
 
 @dataclass(frozen=True, slots=True)
 class GroupRow:
-    """A group without a row has all the defaults and has never failed.
+    """A group's settings and failover state. A group without a row has the defaults.
 
-    `move_to`: where it is to be started once it has stopped. `retry_at`: when a failed group is
-    tried again. `waits_until`: until then it waits for a preferred owner, after a cold start.
-    `passed`: lives of preferred owners that were there when the group last got its node, so that
-    only a later life of theirs calls it back. Times are of the wall clock.
+    `move_to` is the node on which to start it once it has stopped. `retry_at` is when a failed
+    group is retried. `waits_until` ends its wait for a preferred owner after a cold start. `passed`
+    lists the incarnations of preferred owners that were members when the group was last placed;
+    only a later incarnation triggers failback. All times are wall-clock times.
     """
 
     name: VmName
@@ -116,7 +116,7 @@ class GroupRow:
         return tuple(map(NodeName, self.names("PreferredOwners")))
 
     def may_be_on(self, node: NodeName) -> bool:
-        """Whether every resource allows it; one that names no possible owners allows all nodes."""
+        """Return whether `node` is a possible owner of every resource. An empty list allows all."""
         for resource in (self.configuration, self.machine):
             possible = resource.names("PossibleOwners")
             if possible and node not in possible:

@@ -1,18 +1,16 @@
-"""The row that says that a database is being put back: until it has gone, nobody leads by what the
-store has.
-"""
+"""The marker row of a database restore. While it exists, no coordinator leads from the rows."""
 
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass
 from typing import Any
 
 IMPORT = "cluster-import"
-"""Read with the row `cluster`, so nobody who looks for a cluster overlooks it."""
+"""The key shares the prefix `cluster`, so every read of the cluster row also returns it."""
 
 
 @dataclass(frozen=True, slots=True)
 class ImportRow:
-    """The rows of the copy of `term` and `revision` are being written; some are the store's yet."""
+    """Identifies the copy being restored. Some rows may still be the store's old ones."""
 
     term: int
     revision: int

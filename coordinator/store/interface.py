@@ -1,14 +1,13 @@
-"""What the coordinator remembers, and the words in which it asks for a change: etcd's, made small.
+"""The store interface: a small subset of etcd's key-value model.
 
-Rows have string keys and plain data as values. A store-wide revision grows with every transaction
-that changes something; a row carries the revision of the transaction that last wrote it, and an
-absent row has revision 0. A transaction happens wholly or not at all, if its term is the store's
-and every compared row still has the revision that the asker saw.
+Rows have string keys and plain data as values. A store-wide revision increases with every
+transaction that changes something. A row carries the revision that last wrote it, and an absent row
+has revision 0. A transaction applies atomically if its term is the store's term and every compared
+row still has the expected revision.
 
-A transaction that was answered `Indefinite` may be applied at any later moment. A read says that it
-has happened, but never that it will not: that is known once a row that it compared has changed. So
-send it again with the same compares (one of the two wins, and both say the same), or take a new
-term.
+A transaction with an `Indefinite` result may still be applied at any later time. A read can show
+that it was applied, but that is ruled out only once a compared row has changed. So either resend it
+with the same compares (at most one of the two applies, with the same effect) or take a new term.
 """
 
 from collections.abc import AsyncGenerator, Iterable, Mapping
@@ -22,19 +21,19 @@ from protocol.errors import StoreError
 Value = Mapping[str, Any]
 
 TERM_KEY = "term"
-"""The row that says who leads. Only `take_term` writes it."""
+"""Key of the row with the current term and leader. Only `take_term` writes it."""
 
 SECRET_KEY = "secret"
-"""The row of what all leaders of one cluster share, so that each knows the other's tokens."""
+"""Key of the secret that all leaders of a cluster share, so that they derive the same tokens."""
 
 SECRET_BYTES = 32
 
 KEY_BYTES_MAX = 512
 ROWS_MAX = 120
-"""Rows compared, and rows written, by one transaction; etcd refuses more than 128 of each."""
+"""Maximum rows compared, and rows written, per transaction. etcd allows 128 of each."""
 
 TXN_BYTES_MAX = 1024 * 1024
-"""What one transaction may write; etcd refuses requests of more than 1.5 MiB."""
+"""Maximum bytes written per transaction. etcd rejects requests above 1.5 MiB."""
 
 
 class StoreTaken(StoreError):
@@ -42,14 +41,14 @@ class StoreTaken(StoreError):
 
 
 class Compacted(StoreError):
-    """A watch began so far back that deletions since then are forgotten: read the range anew."""
+    """A watch starts before the oldest retained deletion. Read the range again."""
 
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """`value` under `key`, last written by transaction `revision`; without value there is no row.
+    """A key with its value and the revision that last wrote it. `value` is None if it is absent.
 
-    Read, an absent row has revision 0; a watch tells a deletion under the deletion's revision.
+    A read reports an absent row with revision 0. A watch reports the revision of the deletion.
     """
 
     key: str
@@ -82,7 +81,7 @@ class Delete:
 
 @dataclass(frozen=True, slots=True)
 class Txn:
-    """A change that happens wholly or not at all, and only while the store's term is `term`."""
+    """An atomic change that applies only while the store's term is `term`."""
 
     term: int
     compares: tuple[Compare, ...] = ()
@@ -91,7 +90,7 @@ class Txn:
 
     def __post_init__(self) -> None:
         if self.term < 1:
-            raise ValueError(f"terms begin at 1, and this transaction names {self.term}")
+            raise ValueError(f"invalid term {self.term}: terms start at 1")
         compared = [compare.key for compare in self.compares]
         written = [put.key for put in self.puts] + [delete.key for delete in self.deletes]
         for keys in (compared, written):
@@ -100,39 +99,39 @@ class Txn:
                     f"{len(keys)} rows in one transaction; at most {ROWS_MAX} are allowed"
                 )
             if len(set(keys)) != len(keys):
-                raise ValueError("a transaction names each row at most once")
+                raise ValueError("a transaction may name each row at most once")
             for key in keys:
                 check_key(key)
         if SECRET_KEY in written:
-            raise ValueError("the secret is drawn once and never changed")
+            raise ValueError("the secret is generated once and cannot be changed")
         if TERM_KEY in written:
-            raise ValueError("the term is changed by take_term only")
+            raise ValueError("only take_term may change the term")
 
 
 @dataclass(frozen=True, slots=True)
 class Applied:
-    """It happened, as transaction `revision`; one that changed no row tells the newest revision."""
+    """The transaction was applied at `revision`, or changed nothing and this is the latest one."""
 
     revision: int
 
 
 @dataclass(frozen=True, slots=True)
 class Conflict:
-    """It did not happen: these are the compared rows that differed, as they are now."""
+    """Not applied. `rows` are the current values of the compared rows that differed."""
 
     rows: tuple[Row, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class StaleTerm:
-    """It did not happen: the store's term is `term`. Whoever sent it does not lead (any more)."""
+    """Not applied: the store's term is `term`, so the sender is not the leader."""
 
     term: int
 
 
 @dataclass(frozen=True, slots=True)
 class Indefinite:
-    """It may have happened, or may happen yet: ask before you send anything else than the same."""
+    """The transaction may have been applied, or may be later. Only an identical retry is safe."""
 
     reason: str
 
@@ -141,39 +140,41 @@ Result = Applied | Conflict | StaleTerm | Indefinite
 
 
 class Store(Protocol):
-    """A backend. All reads are linearizable; they and all else may raise `StoreError`."""
+    """A store backend. All reads are linearizable. Any method may raise `StoreError`."""
 
     async def transact(self, txn: Txn) -> Result: ...
 
     async def take_term(self, at_least: int, leader: str) -> int:
-        """Lead under a term above every earlier one, and not below `at_least`.
+        """Acquire a term that exceeds all earlier ones and is at least `at_least`.
 
-        After `StoreIndefinite` take another: terms only grow, so nothing is lost by asking twice.
+        It is safe to retry after `StoreIndefinite`, because terms only increase.
         """
 
     async def get(self, key: str) -> Row: ...
 
     async def range(self, prefix: str, after_key: str = "", limit: int = 1000) -> tuple[Row, ...]:
-        """At most `limit` existing rows under `prefix` behind `after_key`, ordered by key."""
+        """Return up to `limit` rows under `prefix` with keys after `after_key`, in key order."""
 
     def watch(self, prefix: str, from_revision: int) -> AsyncGenerator[Row, None]:
-        """Every change under `prefix` since `from_revision` (included), in the order of revisions.
+        """Yield the changes under `prefix` from `from_revision` (inclusive), in revision order.
 
-        Of several changes to one row a slow reader may see only the newest. Ends when the store is
-        closed; close it with `aclosing` to stop earlier.
+        A slow reader may see only the latest of several changes to a row. The watch ends when the
+        store closes; use `aclosing` to stop earlier.
         """
 
     async def close(self) -> None: ...
 
 
 def check_key(key: str) -> None:
-    """Refuse keys that some backend could not keep or would not sort as the others do."""
+    """Raise ValueError for a key that some backend cannot store or would sort differently."""
     if not key.isprintable() or not 0 < len(key.encode()) <= KEY_BYTES_MAX:
-        raise ValueError(f"{key!r} is no key: 1 to {KEY_BYTES_MAX} bytes of printable text are")
+        raise ValueError(
+            f"invalid key {key!r}: expected 1 to {KEY_BYTES_MAX} bytes of printable text"
+        )
 
 
 def refusal(txn: Txn, term: int, rows: Iterable[Row]) -> Conflict | StaleTerm | None:
-    """Why `txn` must not happen in a store with this term and these compared rows."""
+    """Return why `txn` must be rejected, given the store's term and the compared rows, or None."""
     if txn.term != term:
         return StaleTerm(term)
     seen = {compare.key: compare.revision for compare in txn.compares}
@@ -183,7 +184,7 @@ def refusal(txn: Txn, term: int, rows: Iterable[Row]) -> Conflict | StaleTerm | 
 
 
 def encoded(txn: Txn) -> tuple[tuple[str, bytes | None], ...]:
-    """What `txn` writes, as it is kept, so that its values may change later; None deletes."""
+    """Serialize the writes of `txn`, so that its values may be mutated later. None deletes."""
     puts = tuple((put.key, pack(put.value)) for put in txn.puts)
     size = sum(len(content) for _, content in puts)
     if size > TXN_BYTES_MAX:
@@ -202,7 +203,7 @@ def unpack(content: bytes) -> Value:
 
 
 def term_of(row: Row) -> int:
-    """The term that the term row says; before anybody led it is 0."""
+    """Return the term in the term row, or 0 if there has never been a leader."""
     return 0 if row.value is None else int(row.value["term"])
 
 
@@ -211,5 +212,5 @@ def next_term(current: int, at_least: int) -> int:
 
 
 def prefix_end(prefix: str) -> str:
-    """Behind every key under `prefix`: no printable key holds this last of all characters."""
+    """Return an upper bound for keys under `prefix`. U+10FFFF never occurs in a valid key."""
     return prefix + "\U0010ffff"

@@ -1,4 +1,4 @@
-"""The files of VMs on their way to other volumes, as the store keeps them."""
+"""Rows for storage migrations and for the files that they leave behind."""
 
 from dataclasses import dataclass
 from typing import Any
@@ -10,10 +10,11 @@ from protocol.names import Decision, Epoch, Incarnation, Outcome, VmName, VmSpec
 
 @dataclass(frozen=True, slots=True)
 class StorageMove:
-    """One move of a VM's files, part of its row. Exactly one compare-and-set takes `decision` away
-    from open; with it the VM has its new `spec`, or keeps what it had.
+    """A storage migration, stored inside the VM's row.
 
-    `ended_at` is set once the node lives by the decision, or has the VM no more.
+    Exactly one compare-and-swap moves `decision` from open; the same transaction gives the VM its
+    new `spec` or keeps the old one. `ended_at` is set once the node has applied the decision or no
+    longer has the VM.
     """
 
     number: int
@@ -71,10 +72,10 @@ class StorageMove:
 
 @dataclass(frozen=True, slots=True)
 class LeftRow:
-    """Files of a VM that a move has left on a disk: those of epochs up to `epoch` are to go.
+    """Orphaned files of a storage migration. Those of epochs up to `epoch` must be deleted.
 
-    `gone_at`: when they had gone. The row stays a while, so that nothing comes to lie there that a
-    late order could remove.
+    `gone_at` is when they were deleted. The row is kept for a while afterwards, so that a delayed
+    delete command cannot remove new files in the same place.
     """
 
     disk: DiskId

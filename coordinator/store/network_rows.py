@@ -1,4 +1,4 @@
-"""What operators have set of networks, and what the networks are with it: roles and metrics."""
+"""Operator overrides for networks, and the effective roles and metrics that result."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
@@ -11,9 +11,9 @@ from protocol.names import NetworkName
 MIGRATION_NETWORKS = "migration-networks"
 METRIC_MAX = 0x0FFFFFFF
 ROLES = {
-    0: "not for the cluster",
-    1: "for the cluster",
-    3: "for the cluster and its clients",
+    0: "no cluster traffic",
+    1: "cluster traffic only",
+    3: "cluster and client traffic",
 }
 
 AUTOMATIC_FIRST = {False: 1000, True: 10000}
@@ -28,14 +28,14 @@ def network_key(network: NetworkName) -> str:
 
 @dataclass(frozen=True, slots=True)
 class NetworkRow:
-    """Overrides what the coordinator was started with; what is None does not."""
+    """Overrides of a network's startup configuration. None leaves a field as configured."""
 
     name: NetworkName
     role: int | None = None
     metric: int | None = None
     auto_metric: bool | None = None
     migration_rate_bytes_per_s: int = 0
-    """Of all migrations of one node on it; 0 for no limit."""
+    """Combined limit for one node's migrations on this network. 0 means no limit."""
 
     def data(self) -> dict[str, Any]:
         return asdict(self)
@@ -47,7 +47,7 @@ class NetworkRow:
 
 @dataclass(frozen=True, slots=True)
 class MigrationNetworksRow:
-    """The one setting for all VMs; an empty order leaves it to the default rule."""
+    """Live migration networks for all VMs. An empty order selects the default order."""
 
     order: tuple[NetworkName, ...] = ()
     exclude: tuple[NetworkName, ...] = ()
@@ -63,7 +63,7 @@ class MigrationNetworksRow:
 def effective(
     networks: Sequence[Network], rows: Mapping[NetworkName, NetworkRow]
 ) -> tuple[Network, ...]:
-    """The networks with what operators have set, and with the automatic metrics of this moment."""
+    """Return the networks with overrides applied and automatic metrics assigned."""
     return with_automatic_metrics(_with_row(n, rows.get(n.name)) for n in networks)
 
 
@@ -79,9 +79,9 @@ def _with_row(network: Network, row: NetworkRow | None) -> Network:
 
 
 def with_automatic_metrics(networks: Iterable[Network]) -> tuple[Network, ...]:
-    """AutoMetric: in the order of the configuration, from 1000, or from 10000 with a gateway.
+    """Assign automatic metrics in configuration order, from 1000, or 10000 with a gateway.
 
-    Networks with a metric of their own take no step, so that all follow by rule when one changes.
+    Networks with a manual metric are skipped, so setting one renumbers those after it.
     """
     following, given = dict(AUTOMATIC_FIRST), []
     for network in networks:

@@ -1,4 +1,4 @@
-"""What each node owns, counted as rows change, so that nobody walks all VMs to place one."""
+"""An incrementally updated index of groups by owner, so that placement need not scan all VMs."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
@@ -9,7 +9,7 @@ from protocol.names import NodeName, VmName
 
 @dataclass(slots=True)
 class Owned:
-    """The groups of one node."""
+    """The groups that one node owns, and their total memory."""
 
     memory_bytes: int = 0
     groups: set[VmName] = field(default_factory=set)
@@ -26,14 +26,14 @@ class Tally:
         self._counted: dict[VmName, tuple[NodeName, int, tuple[str, ...]]] = {}
 
     def of(self, node: NodeName) -> Owned:
-        """Not to be changed by who looks."""
+        """Return what `node` owns. The caller must not modify the result."""
         return self._nodes.get(node, NOTHING)
 
     def nodes(self) -> Iterable[NodeName]:
         return self._nodes.keys()
 
     def count(self, vm: VmRow, classes: tuple[str, ...]) -> None:
-        """The row is this now, and its group is of these classes."""
+        """Index `vm` under its current owner and anti-affinity classes."""
         counts = (vm.owner, vm.spec.memory_bytes, classes)
         if self._counted.get(vm.name) == counts:
             return

@@ -1,4 +1,4 @@
-"""What was foretold of an attempt, as its row keeps it."""
+"""The prediction for a migration attempt, as stored in its row."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -14,7 +14,7 @@ FIGURES = ("rounds", "wire_bytes", "total_s", "blackout_s")
 
 @dataclass(frozen=True, slots=True)
 class Prediction:
-    """The forecast by the attempt's own policy, and what it was made of."""
+    """The forecast for the attempt's policy, with the inputs that it was based on."""
 
     forecast: Forecast
     way: WayAhead
@@ -24,7 +24,7 @@ class Prediction:
 
     @classmethod
     def of(cls, told: WritesForecast, way: WayAhead) -> "Prediction | None":
-        """None where nothing was seen, or the policy broke."""
+        """Build a prediction, or return None if there were no samples or the policy failed."""
         if not told.forecasts:
             return None
         return cls(told.forecasts[0], way, told.windows, told.zero_share, told.packed_share)
@@ -50,7 +50,7 @@ class Prediction:
 
 
 def _read_savings(data: Data | None) -> Savings | None:
-    """None also in rows from before anything was known of them."""
+    """Parse the savings. Rows written by older versions have none."""
     if data is None:
         return None
     spreads = {name: None if value is None else Spread(**value) for name, value in data.items()}
@@ -58,7 +58,7 @@ def _read_savings(data: Data | None) -> Savings | None:
 
 
 def _plain(value: Any) -> Any:
-    """As `asdict`, without its copies: a guest waits for this at S11."""
+    """Like `asdict`, but without deep copies: the guest is paused during the commit (S11)."""
     if isinstance(value, tuple):
         return [_plain(one) for one in value]
     names = getattr(value, "__dataclass_fields__", None)

@@ -1,4 +1,4 @@
-"""Migrations that wait for their turn: rows of their own, so that what is under way stays apart."""
+"""Rows for queued migrations, kept separate from those in progress."""
 
 from dataclasses import dataclass
 from typing import Any
@@ -14,7 +14,7 @@ def queued_key(attempt: AttemptId) -> str:
 
 @dataclass(frozen=True, slots=True)
 class QueuedRow:
-    """One that was asked for and begins when its nodes have a place. Its attempt has this id."""
+    """A migration that starts when its nodes have a free slot. The attempt will have this id."""
 
     id: AttemptId
     vm: VmName

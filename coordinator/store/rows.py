@@ -1,4 +1,4 @@
-"""The rows of the store as values, and the plain data that they are kept as."""
+"""The main row types (cluster, view, node, VM, attempt, counter) and their stored form."""
 
 from dataclasses import asdict, dataclass
 from typing import Any
@@ -61,10 +61,10 @@ def event_key(index: int) -> str:
 
 @dataclass(frozen=True, slots=True)
 class ClusterRow:
-    """`properties` are those that were set, by their names in the field; others have defaults.
+    """The cluster's identity, timing and explicitly set properties (by their Windows names).
 
-    `longest_s`: the longest that promises could last by any clocks that this cluster had. A node
-    that was not connected since may still live by those.
+    `longest_s` is the longest that a lease grant could last under any timing this cluster has had.
+    A node that has not connected since may still use that timing.
     """
 
     id: ClusterId
@@ -98,7 +98,7 @@ class ClusterRow:
 
 @dataclass(frozen=True, slots=True)
 class Dropped:
-    """An incarnation that a view leaves out, and why."""
+    """An incarnation that a view removes, and the reason."""
 
     node: NodeName
     incarnation: Incarnation
@@ -107,9 +107,10 @@ class Dropped:
 
 @dataclass(frozen=True, slots=True)
 class ViewRow:
-    """The newest view, and the newest one that is known to hold (the same once it holds).
+    """The newest view, and the newest committed view (`held`), which may be the same.
 
-    `left` are the incarnations that were dropped and never come back; the newest last.
+    `changed` marks a view that changes the votes. `left` lists removed incarnations, newest last;
+    they can never rejoin.
     """
 
     view: View
@@ -119,8 +120,8 @@ class ViewRow:
     dropped: tuple[Dropped, ...] = ()
     left: tuple[Incarnation, ...] = ()
     cold_at: float | None = None
-    """When the cluster last started cold: a view came to hold by lives alone of which none had been
-    in the one before.
+    """Time of the last cold start: a view was committed only by incarnations that were not in the
+    previous one.
     """
 
     @property
@@ -155,10 +156,10 @@ class ViewRow:
 
 @dataclass(frozen=True, slots=True)
 class NodeRow:
-    """A configured node: its vote counts, up or down.
+    """A configured node. Its vote counts whether it is up or down.
 
-    `id` is given when it joins and kept until it is evicted; `weight` is its NodeWeight, 0 or 1;
-    `stopped`: an operator has stopped its cluster service, so it is Down until it is started.
+    `id` is assigned on joining and kept until eviction. `weight` is the NodeWeight, 0 or 1.
+    `stopped` means that an operator stopped its cluster service, so it is Down until started.
     """
 
     name: NodeName
@@ -170,13 +171,13 @@ class NodeRow:
     weight: int = 1
     stopped: bool = False
     migration_rate_bytes_per_s: int = 0
-    """Of all migrations that it takes part in; 0 for no limit."""
+    """Combined limit for all of the node's migrations. 0 means no limit."""
 
     validation: str = ""
-    """The report of the last validation before it was taken in; empty: there was none."""
+    """Report of the last validation before the node joined, or empty if there was none."""
 
     approval: str = ""
-    """The result of that."""
+    """Result of that validation."""
 
     def data(self) -> dict[str, Any]:
         return asdict(self)
@@ -188,12 +189,13 @@ class NodeRow:
 
 @dataclass(frozen=True, slots=True)
 class VmRow:
-    """A VM, the wish for it, and who owns it.
+    """A VM with its desired state (`on`) and owner.
 
-    `live` from the transaction that gives it to `owner_incarnation` until that one has stopped it
-    or a view holds without that one: so long nobody else may be given it. `waiting` says why a VM
-    that ought to run has no place; `failed` why it is not restarted any more. `saves`: whether its
-    memory is saved when it stops; None: as its OfflineAction says.
+    `live` is true from the transaction that assigns the VM to `owner_incarnation` until that
+    incarnation has stopped it or a view without it is committed. Meanwhile no other node may be
+    given the VM. `waiting` says why a VM that should run is not placed, and `failed` why it is no
+    longer restarted. `saves` is whether its memory is saved when it stops; None defers to its
+    OfflineAction.
     """
 
     name: VmName
@@ -207,11 +209,11 @@ class VmRow:
     failed: str = ""
     waiting: str = ""
     move: StorageMove | None = None
-    """The newest move of its files; kept when it is over."""
+    """The latest storage migration, kept after it ends."""
 
     saves: bool | None = None
     transfer: Transfer | None = None
-    """The newest export of its files, or their import."""
+    """The latest export or import."""
 
     @property
     def storage_moves(self) -> bool:
@@ -256,9 +258,9 @@ class VmRow:
 
 @dataclass(frozen=True, slots=True)
 class AttemptRow:
-    """One try of a migration. Exactly one compare-and-set takes `decision` away from open.
+    """One migration attempt. Exactly one compare-and-swap moves `decision` from open.
 
-    `outcome` is set with the decision, `ended_at` once both ends have cleaned up or are gone.
+    `outcome` is set with the decision, and `ended_at` once both nodes have cleaned up or are gone.
     """
 
     id: AttemptId
@@ -280,26 +282,26 @@ class AttemptRow:
     parts: tuple[tuple[str, float], ...] = ()
     verified: bool | None = None
     waited_s: float = 0.0
-    """How long the guest ran on, its pages copied, because no coordinator could be told."""
+    """How long the guest kept running after pre-copy because no coordinator was reachable."""
 
     travel: MigrationOptions = AS_USUAL
     rates: tuple[tuple[NetworkName, int], ...] = ()
-    """The limits of networks, in bytes per second, as they were when it began."""
+    """Per-network rate limits in bytes per second, as of the start of the attempt."""
 
     priority: Priority | None = None
-    """With one it could wait, and did for `queued_s`."""
+    """Set if the attempt was allowed to queue. `queued_s` is how long it waited."""
 
     queued_s: float = 0.0
     predicted: Prediction | None = None
     because: str = ""
-    """Why it was asked for, where no operator did."""
+    """Why the attempt was started, if no operator requested it."""
 
     steps: tuple[tuple[str, float], ...] = ()
-    """How many seconds after it began the coordinator heard of each step."""
+    """Seconds from the start of the attempt until the coordinator learned of each step."""
 
     @property
     def blackout_s(self) -> float | None:
-        """The sum of its parts; not known where the source was lost before it told its own."""
+        """The sum of the blackout parts, or None if the source was lost before it reported."""
         parts = dict(self.parts)
         return sum(parts.values()) if "pause" in parts else None
 
@@ -372,7 +374,10 @@ class AttemptRow:
 
 @dataclass(frozen=True, slots=True)
 class CounterRow:
-    """The newest ids. Every transaction rewrites it, so its stamp names the newest writer."""
+    """The latest event and attempt ids.
+
+    Every transaction that writes anything rewrites this row, so its stamp identifies the last one.
+    """
 
     events: int = 0
     attempts: int = 0

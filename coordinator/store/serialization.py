@@ -1,4 +1,4 @@
-"""Values of the protocol as the plain data that rows keep, and back."""
+"""Conversion between protocol values and the plain data stored in rows."""
 
 from collections.abc import Mapping
 from dataclasses import fields
@@ -30,17 +30,20 @@ Data = Mapping[str, Any]
 
 @cache
 def names_of(kind: type) -> tuple[str, ...]:
-    """The fields of the dataclass `kind`."""
+    """Return the field names of the dataclass `kind`."""
     return tuple(field.name for field in fields(kind))
 
 
 def known(kind: type, data: Data) -> dict[str, Any]:
-    """What `data` says of the fields of the dataclass `kind`; what it leaves out has defaults."""
+    """Return the entries of `data` that are fields of the dataclass `kind`.
+
+    Unknown keys are dropped silently, and missing ones are left to the field defaults.
+    """
     return {name: data[name] for name in names_of(kind) if name in data}
 
 
 def all_of(value: object) -> dict[str, Any]:
-    """Every field of a dataclass."""
+    """Return a shallow dict of a dataclass's fields."""
     kind: type = type(value)
     return {name: getattr(value, name) for name in names_of(kind)}
 
@@ -54,7 +57,7 @@ def travel_data(travel: MigrationOptions) -> dict[str, Any]:
 
 
 def read_travel(data: Data | None) -> MigrationOptions:
-    """None: it is from before there was a choice."""
+    """Parse migration options. Rows written by older versions have none and get the defaults."""
     if data is None:
         return AS_USUAL
     read = known(MigrationOptions, data)

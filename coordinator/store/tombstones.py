@@ -1,6 +1,4 @@
-"""What is remembered of VMs that were deleted, nodes that were evicted, and clusters that were
-removed.
-"""
+"""Tombstones of deleted VMs, evicted nodes and removed clusters."""
 
 from dataclasses import asdict, dataclass
 from typing import Any
@@ -24,8 +22,10 @@ def gone_cluster_key(cluster: ClusterId) -> str:
 
 @dataclass(frozen=True, slots=True)
 class DeletedRow:
-    """What is left of a VM: nodes have seen its epochs up to this one and refuse them, and on these
-    disks its files have still to be removed.
+    """Tombstone of a deleted VM.
+
+    Nodes reject its epochs up to `epoch`. `files` lists the disks from which its files must still
+    be deleted.
     """
 
     name: VmName
@@ -42,9 +42,7 @@ class DeletedRow:
 
 @dataclass(frozen=True, slots=True)
 class EvictedRow:
-    """A node that was evicted under this term, `at` this wall-clock time; it goes when the node
-    joins again.
-    """
+    """Tombstone of a node evicted in `term`, at wall-clock time `at`. Deleted when it rejoins."""
 
     node: NodeName
     at: float
@@ -60,8 +58,9 @@ class EvictedRow:
 
 @dataclass(frozen=True, slots=True)
 class GoneClusterRow:
-    """A cluster that was removed, `at` this wall-clock time. The row stays: a node that was away
-    may come back at any time and has to be told.
+    """Tombstone of a cluster removed at wall-clock time `at`.
+
+    It is kept forever, because a node that was offline may return at any time and must be notified.
     """
 
     id: ClusterId

@@ -1,4 +1,4 @@
-"""The files of VMs on their way out of the cluster, or in, as the store keeps them."""
+"""The stored state of VM exports and imports."""
 
 from dataclasses import asdict, dataclass
 from typing import Any
@@ -9,10 +9,10 @@ from protocol.names import Incarnation, NodeName, Outcome
 
 @dataclass(frozen=True, slots=True)
 class Transfer:
-    """One export or import, part of the VM's row. While it is open the VM stays off.
+    """An export or import, stored inside the VM's row. The VM stays off while it is open.
 
-    `number` is never used again. `folder`: as `node` has it, which copies in its life
-    `incarnation`.
+    `number` is never reused. `folder` is a path on `node`, whose `incarnation` does the copying.
+    `inwards` is true for an import.
     """
 
     number: int

@@ -1,4 +1,4 @@
-"""A validation as a row: what was tested, and all that was found. The newest are kept."""
+"""Rows for validation runs and their findings. Only the most recent runs are kept."""
 
 import enum
 from dataclasses import dataclass
@@ -19,7 +19,7 @@ def validation_key(number: int) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Judged:
-    """What a validation that came to its end has said, and when."""
+    """The result and end time of a completed validation."""
 
     nodes: frozenset[NodeName]
     report: str
@@ -29,14 +29,14 @@ class Judged:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class ValidationRow:
-    """`data` is what people see of it, by the names of the API; nothing is decided by it."""
+    """A validation run. `data` is its report, with the field names of the API."""
 
     number: int
     data: dict[str, Any]
 
     @property
     def judged(self) -> Judged | None:
-        """None while it runs, and of one that was cancelled or lost its leader."""
+        """The result, or None if the run is in progress, was cancelled or lost its leader."""
         data = self.data
         if data["state"] != "Completed":
             return None
@@ -49,7 +49,7 @@ class ValidationRow:
 
 
 class Approval(enum.Enum):
-    """What all tests together say, by the names of the field."""
+    """The overall result of a validation, under its Windows name."""
 
     APPROVED = "ClusterApproved"
     CONDITIONALLY = "ClusterConditionallyApproved"

@@ -1,4 +1,4 @@
-"""What every part of the core works with: the scene, the pen, and the actions so far."""
+"""The context shared by all components of the core: state, writer and pending actions."""
 
 from dataclasses import dataclass, field
 
@@ -20,12 +20,12 @@ class CoreContext:
     out: list[Action] = field(default_factory=list)
     works: int = 0
     look: bool = False
-    """Something has changed that may ask for another view."""
+    """Set when a change may require a new view."""
 
     @property
     def cluster(self) -> ClusterId:
         row = self.state.cache.cluster
-        assert row is not None, "nobody is addressed before there is a cluster"
+        assert row is not None, "agents are addressed only after a cluster exists"
         return row.id
 
     def new_work(self) -> WorkId:
@@ -40,7 +40,7 @@ class CoreContext:
             self.out.append(Answer(request, response))
 
     def taken(self) -> tuple[Action, ...]:
-        """All that is to be done now, in its order; it is not given out again."""
+        """Return the pending actions in order and clear them."""
         actions = tuple(self.out)
         self.out.clear()
         return actions
@@ -53,7 +53,7 @@ class CoreContext:
 
 @dataclass(frozen=True, slots=True)
 class LogEvents(InternalPlan):
-    """Lines for the event log that come with no decision."""
+    """Append event log entries without changing any other state."""
 
     notes: tuple[LogEntry, ...]
 

@@ -1,4 +1,4 @@
-"""All that a plan may look at: the rows, the agents, the time, and the term."""
+"""The state that plans may read: rows, agent reports, time and term."""
 
 from dataclasses import dataclass, field
 from typing import Any
@@ -20,14 +20,16 @@ from protocol.names import (
 )
 
 LEAP_MAX = 1_000_000
-"""How far a number that a node tells of may lie above the store's own. A backup that was put back
-lacks some; a number further up was never given out, and all that follow would soon be too long.
+"""How far a number reported by a node may exceed the store's own.
+
+A store restored from a backup lags a little. A larger number was never issued, and adopting it
+would soon make later numbers overflow.
 """
 
 
 @dataclass(slots=True)
 class CoreState:
-    """What is known at this moment."""
+    """The core's current knowledge of the cluster."""
 
     config: CoordinatorConfig
     now: float
@@ -36,34 +38,36 @@ class CoreState:
     term: Term = Term(0)
     led_at: float = 0.0
     calm_until: float = 0.0
-    """Before this no view is proposed: a changed vote configuration has just come to hold."""
+    """End of the quiet period after a change of votes or timing. No view is proposed before it."""
 
     highest_view: ViewNumber = ViewNumber(0)
-    """The newest view that anybody has told of; the next one has a higher number."""
+    """The highest view number that any agent reported. The next view exceeds it."""
 
     highest_index: int = 0
-    """The newest vote configuration that anybody has told of."""
+    """The highest vote configuration index that any agent reported."""
 
     given_up: set[Incarnation] = field(default_factory=set)
-    """Agents of a cluster that had no copy of its database for a store that is empty."""
+    """Agents that could not supply a database copy for an empty store."""
 
     copied: dict[VmName, tuple[int, int, int]] = field(default_factory=dict)
-    """Of storage moves: their number, the bytes that are copied, and all of them."""
+    """Progress of storage migrations: (number, bytes copied, total bytes)."""
 
     transferred: dict[VmName, tuple[int, int, int]] = field(default_factory=dict)
-    """The same of exports and imports."""
+    """Progress of exports and imports, in the same form."""
     validating: dict[str, Any] | None = None
-    """The validation that runs, or has ended and is not written yet, as people see it."""
+    """Status data of the validation that is running, or finished but not yet stored."""
 
     neighbours: Neighbours = field(default_factory=Neighbours)
-    """What other clusters of this coordinator have."""
+    """Resources held by this coordinator's other clusters."""
 
     regroup: Regroup = field(default_factory=Regroup)
     returns: Returns = field(default_factory=Returns)
 
     def lead(self) -> None:
-        """A leader begins. What went before it did not see, so it waits for what may be under way:
-        votes that have just changed, or a force.
+        """Reset the state for a new leader.
+
+        The leader cannot know when the last vote change or forced quorum happened, so if the newest
+        view has one it waits out a full quiet period.
         """
         self.led_at, self.regroup, row = self.now, Regroup(), self.cache.view
         is_new = row is not None and row.changed and (row.holds or row.view.votes.forced)
@@ -76,7 +80,7 @@ class CoreState:
 
     @property
     def held(self) -> View | None:
-        """The newest view that is known to hold."""
+        """The newest committed view."""
         return None if self.cache.view is None else self.cache.view.held
 
     def in_held_view(self, node: NodeName | None, incarnation: Incarnation | None) -> bool:
@@ -89,7 +93,7 @@ class CoreState:
         )
 
     def may_own(self, node: NodeName, incarnation: Incarnation) -> bool:
-        """This life of `node` may be given VMs: it is in the held view and not on its way out."""
+        """Return whether this incarnation may own VMs: it is in the committed and newest views."""
         row = self.cache.view
         return (
             row is not None
@@ -98,19 +102,19 @@ class CoreState:
         )
 
     def silent(self, node: NodeName) -> bool:
-        """Nothing has come over the node's control link for a lease, or there is no link."""
+        """Return whether the node has no control link, or has sent nothing for a lease period."""
         agent = self.agents.at(node)
         if agent is None or not agent.welcomed:
             return True
         return self.now - max(agent.heard_at, self.led_at) > self.cache.timing.support_s
 
     def last_heard(self, node: NodeName, incarnation: Incarnation) -> float | None:
-        """When that life last reported, by the wall clock; None if it never did to this leader."""
+        """Return the wall-clock time of the incarnation's last report to this leader, if any."""
         heard_at = self.agents.last_heard(node, incarnation)
         return None if heard_at is None else heard_at + self.config.wall_offset_s
 
     def heard_by_others(self, node: NodeName) -> bool:
-        """Some connected member hears the node on some network."""
+        """Return whether any other connected member receives the node's heartbeats."""
         held = self.held
         members = () if held is None else held.members
         for member in members:
@@ -120,9 +124,10 @@ class CoreState:
         return False
 
     def node_state(self, node: NodeName) -> NodeState:
-        """What the cluster makes of a configured node. One that is being stopped accepts no groups
-        until it is out, like one that is paused; one that was just taken in accepts none until all
-        others were seen to hear it.
+        """Return the state of a configured node.
+
+        A node that is being stopped counts as Paused until it leaves, so it accepts no groups. A
+        new member stays Joining until its links to all other members are confirmed.
         """
         row = self.cache.nodes.get(node)
         agent = self.agents.at(node)

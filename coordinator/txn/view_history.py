@@ -7,18 +7,18 @@ from coordinator.txn.state import CoreState
 from protocol.names import Incarnation, Member, ViewNumber
 
 LEFT_MAX = 512
-"""How many incarnations that left are remembered; each restart of an agent makes one."""
+"""Maximum number of departed incarnations to remember. Each agent restart adds one."""
 
 
 def next_number(state: CoreState) -> ViewNumber:
-    """Above every view that the store or any agent has told of."""
+    """Return a view number above all those in the store or reported by agents."""
     row = state.cache.view
     known = 0 if row is None else row.view.number
     return ViewNumber(max(known, state.highest_view) + 1)
 
 
 def left_by(row: ViewRow, members: Iterable[Member]) -> tuple[Incarnation, ...]:
-    """All who were in a held view and are not among `members`, the newest last."""
+    """Return the incarnations that were in a committed view but not in `members`, newest last."""
     staying = {member.incarnation for member in members}
     before = () if row.held is None else row.held.members
     gone = [member.incarnation for member in before if member.incarnation not in staying]

@@ -1,9 +1,12 @@
-"""The pen: every change of the store goes through it, one transaction at a time.
+"""The transaction writer: commits plans to the store, one compare-and-swap at a time.
 
-A plan is a small value. It becomes a transaction only when the pen is free, from the rows as they
-are then, and compares every row that it relies on. An indefinite answer is met by the identical
-transaction: either it is applied now, or the conflict shows the counter row with this very
-transaction's stamp, and it was applied before. Nothing is ever decided by reading alone.
+A plan is a small value. It is turned into a transaction only when the writer is free, from the rows
+as they are then, and the transaction compares the revision of every row that it depends on.
+
+After an indefinite result the writer retries the identical transaction, with exponential backoff.
+The retry is idempotent: either it applies now, or it conflicts and the counter row carries this
+transaction's stamp, which proves that an earlier try applied. A read alone never decides the
+outcome.
 """
 
 from collections import deque
@@ -35,23 +38,23 @@ REPEAT_LAST_S = 1.0
 
 @dataclass(frozen=True, slots=True)
 class WriteSet:
-    """What a plan wants written. `relies`: what must be as it was, besides what is written."""
+    """The changes of one plan. `read_set` lists further keys that must be unchanged."""
 
     read_set: tuple[str, ...] = ()
     puts: tuple[tuple[str, dict[str, Any]], ...] = ()
     deletes: tuple[str, ...] = ()
     log_entries: tuple[LogEntry, ...] = ()
     attempt: AttemptId | None = None
-    """The id that the plan takes for a new attempt; the counter follows it."""
+    """The id that the plan allocates to a new attempt. The counter advances to it."""
 
     answer: Declined | None = None
-    """Written, and still a refusal: the record of one."""
+    """A refusal to send after the commit, for plans that record a refusal."""
 
 
 class Plan(Protocol):
-    """Frozen and hashable: a plan that is waiting already is not taken twice.
+    """A pending change. Plans are frozen and hashable, so that the queue can deduplicate them.
 
-    Derive from `RequestPlan` or `InternalPlan` to get defaults for all members but `draft`.
+    Derive from `RequestPlan` or `InternalPlan` to get defaults for all members except `prepare`.
     """
 
     @property
@@ -60,10 +63,10 @@ class Plan(Protocol):
 
     @property
     def answered_when_held(self) -> bool:
-        """Whether `answer` is delayed until the newest view holds."""
+        """Whether `answer` is delayed until the newest view is committed."""
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined | None:
-        """What to write; a refusal; or None when there is nothing to do any more."""
+        """Return the changes to write, a refusal, or None if there is nothing left to do."""
 
     def answer(self, state: CoreState) -> dict[str, Any] | None:
         """Return the response body after the commit, or None to leave it to `on_commit`."""
@@ -95,7 +98,7 @@ class InternalPlan:
 
 @dataclass(frozen=True, slots=True)
 class Written:
-    """The store has it, as of now for everybody."""
+    """The plan was committed."""
 
     plan: Plan
     draft: WriteSet
@@ -103,7 +106,7 @@ class Written:
 
 @dataclass(frozen=True, slots=True)
 class Dropped:
-    """Nothing was written: the plan was refused, or had become pointless (`why` is None)."""
+    """Nothing was written: the plan was declined, or had become obsolete (`refusal` is None)."""
 
     plan: Plan
     why: Declined | None
@@ -111,7 +114,7 @@ class Dropped:
 
 @dataclass(frozen=True, slots=True)
 class Lost:
-    """The store's term is another's: nothing was written, and nothing ever will be under ours."""
+    """The store has another term. It rejected the transaction and will reject all later ones."""
 
     term: int
 
@@ -131,7 +134,7 @@ class _Writing:
 
 
 class TxnWriter:
-    """Feeds one plan at a time to the store. `take` and `answered` tell what has come of plans."""
+    """A queue of plans with one transaction in flight. `poll` and `on_result` report outcomes."""
 
     def __init__(self) -> None:
         self._waiting: deque[Plan] = deque()
@@ -148,7 +151,10 @@ class TxnWriter:
         return self._writing is None and not self._waiting
 
     def put(self, plan: Plan, urgent: bool = False) -> None:
-        """Enter a plan; an urgent one goes before all that wait (a guest is paused for it)."""
+        """Queue a plan unless an equal one is pending.
+
+        An urgent plan, such as one that a paused guest waits for, goes to the front.
+        """
         if plan in self._known:
             return
         self._known.add(plan)
@@ -158,7 +164,7 @@ class TxnWriter:
             self._waiting.append(plan)
 
     def clear(self) -> tuple[tuple[Plan, bool], ...]:
-        """Forget all plans; with each whether it may have been written all the same."""
+        """Drop all plans. Return each with a flag for whether it may have been committed anyway."""
         plans = [(plan, False) for plan in self._waiting]
         if self._writing is not None:
             plans.insert(0, (self._writing.plan, True))
@@ -171,7 +177,7 @@ class TxnWriter:
         return float("inf") if self._writing is None else self._writing.repeat_at
 
     def take(self, state: CoreState, work: WorkId) -> tuple[list[Outcome], Transact | None]:
-        """Begin the next transaction, or repeat an indefinite one whose time has come."""
+        """Start the next transaction, or retry an indefinite one whose backoff has elapsed."""
         if self._writing is not None:
             return [], self._repeat(self._writing, state.now, work)
         outcomes: list[Outcome] = []
@@ -191,7 +197,7 @@ class TxnWriter:
         return outcomes, None
 
     def answered(self, work: WorkId, result: Result, state: CoreState) -> list[Outcome]:
-        """What the store said. An answer to a question that was given up is not looked at."""
+        """Handle a transaction's result. Results of abandoned transactions are ignored."""
         writing = self._writing
         if writing is None or writing.work != work:
             return []
@@ -215,7 +221,7 @@ class TxnWriter:
             case _:
                 writing.work = None
                 if writing.tries == 1:
-                    self._writing = None  # it never happened, and its asker is told so by `clear`
+                    self._writing = None  # it was never applied, which `clear` will report
                     self._waiting.appendleft(writing.plan)
                 return [Lost(result.term)]
 
@@ -242,7 +248,7 @@ def _stamp(row: Row) -> list[int]:
 
 
 def _transaction(write_set: WriteSet, state: CoreState, stamp: list[int]) -> Txn:
-    """The draft with its event rows, the counter, the stamp, and a compare for every row in it."""
+    """Build the transaction: changes, event rows, counter and stamp, plus the revision compares."""
     if not (write_set.puts or write_set.deletes or write_set.log_entries):
         return Txn(int(state.term))
     cache = state.cache

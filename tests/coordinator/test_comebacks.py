@@ -74,7 +74,7 @@ def test_a_group_waits_for_its_preferred_owner_and_goes_there_when_it_comes() ->
     world = with_vm(formed())
     configured(world, PreferredOwners=["c"])
     cold(world, "a", "b")
-    assert "waits for a preferred owner, c" in world.vm("sql01")["reason"]
+    assert "preferred owner (c)" in world.vm("sql01")["reason"]
 
     back(world, "c")
     assert world.running()["c"] == ["sql01"]

@@ -47,7 +47,7 @@ def test_it_names_the_leader_and_where_to_ask_it() -> None:
     assert leader.name in seen.waiting
     assert leader.api in seen.waiting
     assert follower.refusal() == Declined(421, "not-leader", seen.waiting)
-    assert follower.turned_away() == f"{leader.name} leads."
+    assert follower.turned_away() == f"The leader is {leader.name}."
 
 
 def test_while_nobody_holds_the_election_nobody_leads_whatever_the_term_says() -> None:
@@ -58,7 +58,7 @@ def test_while_nobody_holds_the_election_nobody_leads_whatever_the_term_says() -
         seen = follower.picture(world.now)
         assert seen.status["leader"] is None
         assert follower.refusal().status == 503
-        assert "no coordinator leads" in seen.waiting
+        assert "no leader" in seen.waiting
 
 
 def test_what_changes_is_shown_and_what_comes_late_is_not() -> None:

@@ -172,7 +172,7 @@ def test_who_asked_for_a_membership_is_told_it_is_unknown_when_the_leader_lets_g
     world.after(10)
     answer = world.answers[1]
     assert isinstance(answer, Unknown)
-    assert "stopped leading" in answer.message
+    assert "lost leadership" in answer.message
 
 
 def test_a_name_that_is_used_again_starts_on_nodes_that_have_seen_its_epochs() -> None:

@@ -87,7 +87,7 @@ def test_properties_of_a_later_personality_are_there_only_with_it() -> None:
     older, later = cluster_of(), cluster_of(Personality.R2012)
     refused = older.ask(SetProperty("DynamicQuorum", 0))
     assert isinstance(refused, Declined)
-    assert "belongs to the personality 2012," in refused.message
+    assert "requires personality 2012 " in refused.message
     assert later.ask(SetProperty("DynamicQuorum", 0)) == Accepted({"DynamicQuorum": 0})
 
     between = cluster_of(Personality.V2012)

@@ -1,4 +1,4 @@
-"""Carries out what the candidacy wants: a lease of etcd, and a key that lives as long as it."""
+"""Runs the election on etcd, using a lease and a key attached to it."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -14,19 +14,19 @@ from coordinator.store.io.etcd_gateway import coded, decoded
 from protocol.errors import StoreError, StoreIndefinite
 
 LEASE_S = 3
-"""The election's lease; etcd takes whole seconds, and not less than its own elections take."""
+"""The election lease. etcd requires whole seconds, and no less than its own election timeout."""
 
 ANSWER_S = 1.0
-"""A member that is slower than this is passed over: several are asked within one lease."""
+"""Timeout per etcd member, short enough to try several within one lease."""
 
 LEADER_KEY = "leader"
 
 
 class Election:
-    """One coordinator's part in the election below a store's prefix.
+    """Executes a `Candidacy`'s actions under a store's prefix.
 
-    `begin` and `end` are called when it is to lead, and when it is to let go; `seen` when another
-    holds the election, or nobody does.
+    `begin` is called on winning and `end` on stepping down. `seen` receives each observed holder,
+    or None if there is none.
     """
 
     def __init__(
@@ -53,7 +53,7 @@ class Election:
         return self._candidacy.standing is Standing.ELECTED
 
     async def run(self) -> None:
-        """Take part until cancelled, and then give back what is held."""
+        """Take part in the election until cancelled, then revoke any lease held."""
         try:
             async with self._group:
                 while True:
@@ -88,7 +88,7 @@ class Election:
         self._wake.set()
 
     def _ask(self, what: str, work: Callable[[], Awaitable[None]]) -> None:
-        """At most one of each kind: an etcd that is slow is not asked ever more."""
+        """Start an operation unless one of its kind is running, so a slow etcd is not flooded."""
         if what not in self._asking:
             self._asking.add(what)
             self._group.create_task(self._answered(what, work))
@@ -99,7 +99,7 @@ class Election:
         except (StoreError, StoreIndefinite) as exc:
             self._log.info("etcd-failed", asked=what, reason=str(exc))
             if what == "look":
-                self._seen(None)  # who led a moment ago may not lead any more
+                self._seen(None)  # the last known leader may be outdated
             elif what == "campaign":
                 await self._give_back()
                 self.feed(candidacy.NotWon())
@@ -115,7 +115,7 @@ class Election:
         self.feed(candidacy.Looked(holder))
 
     async def _campaign(self) -> None:
-        """The key exists as long as its lease; whoever makes it is elected."""
+        """Try to create the leader key with a new lease. Whoever creates it is elected."""
         gateway, asked_at = self._store.gateway, self._clock()
         granted = await gateway.change("lease/grant", {"TTL": str(LEASE_S)}, ANSWER_S)
         self._lease = str(granted["ID"])
@@ -152,7 +152,7 @@ class Election:
         try:
             await self._store.gateway.change("lease/revoke", {"ID": lease}, ANSWER_S)
         except (StoreError, StoreIndefinite) as exc:
-            self._log.debug("lease-not-revoked", reason=str(exc))  # it ends by itself
+            self._log.debug("lease-not-revoked", reason=str(exc))  # it expires anyway
 
 
 def _rival(said: dict[str, Any]) -> Rival | None:

@@ -1,4 +1,4 @@
-"""Keeps a follower's mirror of the rows up to date, and answers for it. Decides nothing."""
+"""The follower's I/O: keeps the row mirror up to date and serves status from it."""
 
 import asyncio
 from collections.abc import Callable
@@ -23,7 +23,7 @@ ROWS_AT_ONCE = 1000
 
 
 class Follower:
-    """Reads what the leader writes; turns agents and wishes away to it."""
+    """Mirrors the leader's writes, and redirects agents and requests to the leader."""
 
     def __init__(
         self,
@@ -39,7 +39,7 @@ class Follower:
         self._log = structlog.get_logger(part="follower")
 
     async def run(self) -> None:
-        """Mirror until cancelled."""
+        """Mirror the store until cancelled, retrying after errors."""
         while True:
             try:
                 await self._mirror()
@@ -81,7 +81,7 @@ class Follower:
         return self._following.refusal()
 
     async def serve(self, link: Link) -> None:
-        """Hear the agent out, as it speaks first, and send it on."""
+        """Wait for the agent's Hello, then reject it so that it tries another coordinator."""
         try:
             async with asyncio.timeout(HELLO_WITHIN_S):
                 await link.receive()

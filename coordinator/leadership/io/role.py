@@ -1,4 +1,4 @@
-"""The place that a coordinator's API and links talk to, whoever sits there: leader or follower."""
+"""Switches a coordinator's API and agent links between the leader and follower roles."""
 
 import asyncio
 from collections.abc import Callable
@@ -20,9 +20,9 @@ from protocol.names import AttemptId
 
 
 class Seat:
-    """One coordinator of several. Elected, it leads with a fresh core; else it follows.
+    """One of several coordinators. It follows, and leads with a fresh core whenever elected.
 
-    It listens to the driver (`Onlooker`) for what the election must know, and passes it on.
+    It observes the driver to keep the election informed, and forwards the notifications.
     """
 
     def __init__(
@@ -46,7 +46,7 @@ class Seat:
         self._onlooker = onlooker
 
     async def run(self, api: str) -> None:
-        """Follow, and lead whenever elected, until `stop`; `api` is where others send people."""
+        """Run until `stop`. `api` is the address to which followers redirect clients."""
         self._election = Election(
             self._store,
             Rival(self._config().leader, api),
@@ -87,7 +87,7 @@ class Seat:
         self._to_lead.set()
 
     def _end(self, reason: str) -> None:
-        """From this moment on nothing is decided here, whatever the driver still waits for."""
+        """Stop leading immediately, even if the driver still has operations in flight."""
         self._to_lead.clear()
         if self._driver is not None:
             self._step_back(self._driver)
@@ -99,7 +99,7 @@ class Seat:
             self._occupant = self._follower
             self.changed()
 
-    # ---- what the API and the links ask
+    # ---- Called by the API and the agent listener
 
     def picture(self) -> Picture:
         return self._occupant.picture()
@@ -110,7 +110,7 @@ class Seat:
     async def serve(self, link: Link) -> None:
         await self._occupant.serve(link)
 
-    # ---- what the driver tells
+    # ---- Called by the driver
 
     def changed(self) -> None:
         if self._driver is not None:
@@ -119,7 +119,7 @@ class Seat:
             self._onlooker.changed()
 
     def _tell_election(self, core: CoordinatorCore) -> None:
-        assert self._election is not None, "nobody leads who was not elected"
+        assert self._election is not None, "a driver runs only after an election"
         if core.deposed:
             self._election.feed(Deposed())
         elif core.leads is not self._decides:

@@ -1,9 +1,9 @@
-"""Several clusters with one coordinator: each is led in a room of its own.
+"""Hosts several clusters in one coordinator, each in its own slot.
 
-A room has its own store, and so its own terms, and a core that knows nothing of the others but what
-it must leave to them (`coordinator.multicluster.neighbours`). All listen at one address. A link
-belongs to one room at a time: to that whose store knows the node or its cluster. Nodes of no
-cluster are in the first room until another one fetches them.
+A slot has its own store, terms and core. It knows only which resources the others hold
+(`coordinator.multicluster.neighbours`). All slots share one listening address, and each connection
+goes to the slot whose store knows the node or its cluster. Unclustered nodes stay in the first slot
+until another claims them.
 """
 
 import asyncio
@@ -29,20 +29,20 @@ from protocol.messages import Hello
 from protocol.names import NodeName, Timing
 
 READY_WITHIN_S = 10.0
-"""So soon a free node is back whose link was closed, and a new room is led."""
+"""Time allowed for an unclustered node to reconnect, or for a new slot to start leading."""
 
 LOOK_EVERY_S = 0.02
 SHARED = (CLUSTER, VIEW, "node/", "vm/", "disk/")
-"""The rows that tell what a cluster has."""
+"""Key prefixes of the rows that show which resources a cluster holds."""
 
 ROWS_MAX = 10_000
 
 Furnish = Callable[[int], Awaitable[tuple[Store, Seat | LoneSeat]]]
-"""Opens the store of a room by its number, the first is 1, and says who leads there."""
+"""Opens the store and the backend of the slot with the given number, counted from 1."""
 
 
 class Rooms(Neighbourhood):
-    """All rooms of one coordinator. Where several coordinators share a store there is one."""
+    """All slots of one coordinator. Coordinators that share a store have only one."""
 
     def __init__(self, furnish: Furnish, timing: Timing, *, grows: bool = True) -> None:
         self._furnish, self._timing, self._grows = furnish, timing, grows
@@ -53,21 +53,21 @@ class Rooms(Neighbourhood):
         self._group = asyncio.TaskGroup()
         self._begun, self._stopped = asyncio.Event(), asyncio.Event()
 
-    # ---- their lives
+    # ---- Lifecycle
 
     @property
     def first(self) -> Room:
         return self._rooms[0]
 
     async def open(self, number: int) -> Room:
-        """The room with this number, with what its store has; `run` leads there."""
+        """Open the slot with this number, counted from 1. `run` starts it."""
         store, seat = await self._furnish(number)
         room = Room(store, seat, self._timing, self)
         self._rooms.append(room)
         return room
 
     async def run(self, api: str) -> None:
-        """Lead in all rooms until `stop`. A core that contradicts itself ends them all."""
+        """Run all slots until `stop`. An exception in one core ends them all."""
         async with self._group:
             for room in self._rooms:
                 self._group.create_task(room.run(api))
@@ -83,14 +83,14 @@ class Rooms(Neighbourhood):
         for room in self._rooms:
             await room.store.close()
 
-    # ---- whose a link is
+    # ---- Connection routing
 
     async def serve(self, link: Link) -> None:
-        """Hear who is there, and leave the link to the room that has to do with it."""
+        """Peek at the Hello and hand the connection to the responsible slot."""
         if not self._grows:
             return await self.first.serve(link)
         hello = None
-        with contextlib.suppress(PeerUnreachable, ProtocolError):  # the first room tells of it
+        with contextlib.suppress(PeerUnreachable, ProtocolError):  # the first slot reports it
             hello = await link.peek()
         if not isinstance(hello, Hello):
             return await self.first.serve(link)
@@ -104,10 +104,10 @@ class Rooms(Neighbourhood):
             if self._links.get(hello.node) is here:
                 del self._links[hello.node]
 
-    # ---- what people ask
+    # ---- API requests
 
     def of(self, cluster: str) -> tuple[Mapping[str, Route], Feed] | None:
-        """The API of the cluster with that name, whatever its capitals."""
+        """Return the routes and event stream of the named cluster, matched case-insensitively."""
         for room in self._rooms:
             name = room.seat.picture().status["cluster"]
             if name is not None and name.lower() == cluster.lower():
@@ -118,7 +118,7 @@ class Rooms(Neighbourhood):
         return [room.seat.picture() for room in self._rooms]
 
     def seen_from(self, room: Room) -> Picture:
-        """As its core has it, with the free nodes of all rooms, and how every node is set up."""
+        """Return the slot's status, with the free nodes and installations of all slots."""
         own = room.seat.picture()
         if len(self._rooms) == 1:
             return own
@@ -131,8 +131,9 @@ class Rooms(Neighbourhood):
         )
 
     async def ask(self, room: Room, request: Request) -> Response:
-        """What could be another cluster's is asked for by one after the other. Whoever asks may
-        hang up; what the core does of it goes on, and the next one waits for that.
+        """Forward a request, serializing those that may claim shared resources.
+
+        If the caller disconnects, the request continues and the next one still waits for it.
         """
         if isinstance(request, SetInstallation):
             room = next((one for one in self._rooms if one.has(request.node)), room)
@@ -141,8 +142,10 @@ class Rooms(Neighbourhood):
         return await asyncio.shield(self._group.create_task(self._reach(room, request)))
 
     async def _reach(self, room: Room, request: Request) -> Response:
-        """The next one may reach as soon as the store tells what this one has taken. That may be
-        long before its answer, which waits for a view to hold.
+        """Run a claiming request under the lock.
+
+        The lock is released as soon as the claim is stored. The response may come much later, after
+        a view is committed.
         """
         nodes = nodes_wanted(request)
         async with self._reaching, self._fetched(nodes, room):
@@ -150,14 +153,16 @@ class Rooms(Neighbourhood):
                 around = await self._neighbours(room)
             except (StoreError, StoreIndefinite) as exc:
                 return Declined(503, "store-failed", str(exc))
-            assert isinstance(room.seat, LoneSeat), "several coordinators have one room"
+            assert isinstance(room.seat, LoneSeat), (
+                "coordinators that share a store have only one slot"
+            )
             await room.seat.meet(around)
             answer = self._group.create_task(room.seat.ask(request))
             await self._until(lambda: answer.done() or room.has_taken(nodes))
         return await answer
 
     async def _neighbours(self, room: Room) -> Neighbours:
-        """From the stores: a core that has just begun may not have read its own yet."""
+        """Read the other slots' resources from their stores, as a new core may not have yet."""
         books, judged = [], []
         for other in (one for one in self._rooms if one is not room):
             cache = StoreCache()
@@ -171,7 +176,7 @@ class Rooms(Neighbourhood):
 
     @contextlib.asynccontextmanager
     async def _fetched(self, nodes: Collection[NodeName], room: Room) -> AsyncIterator[None]:
-        """Free nodes say Hello in this room; what else is wrong with any its core says."""
+        """Make unclustered nodes reconnect to this slot. Its core reports any other problem."""
         links, place = dict(self._links), self._rooms.index(room)
         free = {node: at for node, (_, at) in links.items() if node in self._rooms[at].free}
         coming = called(nodes, free, place)
@@ -184,10 +189,10 @@ class Rooms(Neighbourhood):
         finally:
             self._wanted = {}
 
-    # ---- one more cluster
+    # ---- Forming another cluster
 
     async def form(self, call: Call) -> Reply:
-        """In the first room that has none, or in a new one."""
+        """Form a cluster in the first vacant slot, or in a new one."""
         async with self._forming:
             place = place_for_new([_is_vacant(room) for room in self._rooms], self._grows)
             if isinstance(place, Declined):
@@ -203,14 +208,14 @@ class Rooms(Neighbourhood):
         return room
 
     async def _until(self, true: Callable[[], bool]) -> None:
-        """Wait for it, for a while."""
+        """Poll until the condition is true, the host stops, or `READY_TIMEOUT_S` passes."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(READY_WITHIN_S):
-                # What it looks at rings no bell.
+                # There is no event to wait on for these conditions.
                 while not (true() or self._stopped.is_set()):  # noqa: ASYNC110
                     await asyncio.sleep(LOOK_EVERY_S)
 
 
 def _is_vacant(room: Room) -> bool:
-    """It leads no cluster; who has not read that yet says so when it is asked."""
+    """Return whether the slot has no cluster. One that is still loading declines requests."""
     return room.seat.picture().status["cluster"] is None

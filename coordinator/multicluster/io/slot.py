@@ -1,4 +1,4 @@
-"""Where a coordinator leads one cluster, or could: a store, who leads by it, and its API."""
+"""A cluster slot: the store, backend and API for one existing or future cluster."""
 
 import asyncio
 from collections.abc import Collection
@@ -21,14 +21,14 @@ from protocol.names import NodeName, Timing
 
 
 class LoneSeat(Driver):
-    """The only coordinator of its store: it leads, and nobody else ever does."""
+    """The driver of a store's only coordinator, which leads without an election."""
 
     async def run(self, api: str = "") -> None:
         await super().run()
 
 
 class Neighbourhood(House, Protocol):
-    """What stands between a room and who asks there: others may have what is asked for."""
+    """The host as a slot sees it. It mediates requests that may conflict with other slots."""
 
     def seen_from(self, room: "Room") -> Picture: ...
 
@@ -36,7 +36,7 @@ class Neighbourhood(House, Protocol):
 
 
 class Room(Occupant):
-    """The API talks to it as to a driver."""
+    """One cluster's slot. To the API it has the same interface as a driver."""
 
     def __init__(
         self, store: Store, seat: Seat | LoneSeat, timing: Timing, around: Neighbourhood
@@ -49,7 +49,7 @@ class Room(Occupant):
         self.routes = {route.name: route for route in routes(self.operations)}
 
     async def run(self, api: str) -> None:
-        """Lead, or follow, until the seat is told to stop."""
+        """Run the backend and the event stream until the backend is stopped."""
         async with asyncio.TaskGroup() as group:
             telling = group.create_task(self.feed.run())
             await self.seat.run(api)
@@ -66,20 +66,20 @@ class Room(Occupant):
 
     @property
     def free(self) -> set[NodeName]:
-        """Nodes of no cluster whose links are here."""
+        """The unclustered nodes that are connected to this slot."""
         return {NodeName(node["name"]) for node in self.seat.picture().available}
 
     def has(self, node: NodeName) -> bool:
-        """Whether its link is here."""
+        """Return whether the node is connected to this slot."""
         return any(row["node"] == node for row in self.seat.picture().installations)
 
     def has_taken(self, nodes: Collection[NodeName]) -> bool:
-        """Whether all of these, and any at all, belong to its cluster by now."""
+        """Return whether `nodes` is not empty and all of them belong to this slot's cluster."""
         members = {node["name"] for node in self.seat.picture().nodes}
         return bool(nodes) and members.issuperset(nodes)
 
     async def known(self, hello: Hello) -> Known:
-        """What its store has of a node that says so."""
+        """Look up a connecting node and its cluster in this slot's store."""
         node = await self.store.get(node_key(hello.node))
         if hello.cluster is None:
             return Known(node.value is not None, cluster=False)

@@ -1,7 +1,7 @@
-"""The store in etcd, for several coordinators: etcd orders their changes, the term row guards them.
+"""The etcd backend, for several coordinators. etcd orders writes and the term row fences them.
 
-Every key lies below `PREFIX/`, so that clusters may share an etcd. A row's revision is etcd's own
-(its mod_revision), which grows with everything that is written in that etcd.
+All keys are under `PREFIX/`, so that clusters can share an etcd. A row's revision is etcd's
+mod_revision, which increases with every write to that etcd.
 """
 
 import asyncio
@@ -29,7 +29,7 @@ from coordinator.store.io.etcd_gateway import Data, Gateway, coded, decoded
 from protocol.errors import Refused, StoreError, StoreIndefinite
 
 WATCH_SILENCE_S = 5.0
-"""A member that is frozen or cut off says nothing; after so long another one is listened to."""
+"""Idle timeout after which a watch switches members, since a frozen or isolated one is silent."""
 
 WATCH_AGAIN_S = 0.1
 OWNER_KEY = "owner"
@@ -37,17 +37,17 @@ PREFIX_BYTES_MAX = 128
 
 
 def check_prefix(prefix: str) -> str:
-    """`prefix` without slashes at its ends; ValueError says what may be one."""
+    """Return `prefix` without surrounding slashes. Raises ValueError if it is invalid."""
     prefix = prefix.strip("/")
     if not prefix.isprintable() or not 0 < len(prefix.encode()) <= PREFIX_BYTES_MAX:
         raise ValueError(
-            f"{prefix!r} is no prefix: 1 to {PREFIX_BYTES_MAX} bytes of printable text are"
+            f"invalid prefix {prefix!r}: expected 1 to {PREFIX_BYTES_MAX} bytes of printable text"
         )
     return prefix
 
 
 class EtcdStore:
-    """The store below one prefix of an etcd; `open` says whether it is there."""
+    """A store under one key prefix of an etcd cluster. Create it with `open`."""
 
     def __init__(self, gateway: Gateway, prefix: str) -> None:
         self._gateway = gateway
@@ -57,7 +57,7 @@ class EtcdStore:
 
     @classmethod
     async def open(cls, endpoints: Sequence[str], prefix: str) -> Self:
-        """Reach the etcd, or say in one sentence why not."""
+        """Connect to etcd. Raises StoreError if it is unreachable."""
         opened = cls(Gateway(endpoints), prefix)
         try:
             await opened.get(TERM_KEY)
@@ -82,7 +82,7 @@ class EtcdStore:
                 {"key": self.key(TERM_KEY), "target": "VALUE", "value": coded(term)},
                 *(self._unchanged(compare.key, compare.revision) for compare in txn.compares),
             ],
-            # In the order of keys, which is the order in which a watch tells them.
+            # Sorted by key, which is the order in which a watch reports them.
             "success": [self._write(key, content) for key, content in sorted(writes)],
             "failure": [{"request_range": {"key": self.key(key)}} for key in keys],
         }
@@ -95,9 +95,9 @@ class EtcdStore:
         now = [self._found(key, part) for key, part in zip(keys, _parts(said), strict=True)]
         refused = store.refusal(txn, store.term_of(now[0]), now[1:])
         if refused is None:
-            # The same term in other words: another etcd's data were put in place of these.
+            # Same term but different bytes: the data was replaced by that of another etcd.
             self._terms.clear()
-            raise StoreError("the store's rows were replaced meanwhile: ask again")
+            raise StoreError("the store's data was replaced during the request: retry")
         return refused
 
     async def take_term(self, at_least: int, leader: str) -> int:
@@ -118,42 +118,44 @@ class EtcdStore:
             row = self._found(TERM_KEY, _parts(said)[0])
 
     async def secret(self) -> bytes:
-        """What all coordinators of this cluster share; made by the first that asks."""
+        """Return the secret shared by the cluster's coordinators, creating it on first use."""
         row = await self._first(SECRET_KEY, {"bytes": secrets.token_bytes(SECRET_BYTES)})
         return bytes(row["bytes"])
 
     async def claim(self, lab: str, name: str, incarnation: str) -> None:
-        """Refuse a prefix, or a name below it, that is another's, before anything is touched.
+        """Claim the prefix and the coordinator name before any other write.
 
-        `life` tells this coordinator from others of its name: two clusters that are called the same
-        would find each other here.
+        Raises Refused if either belongs to someone else. `incarnation` distinguishes coordinators
+        with the same name, which detects two clusters that are named alike.
         """
         owner = await self._first(OWNER_KEY, {"lab": lab})
         if owner["lab"] != lab:
             raise Refused(
-                f"the prefix {self._root[:-1]!r} of this etcd belongs to {owner['lab']!r} and"
-                f" not to {lab!r}: give this cluster a prefix of its own with --cluster-prefix"
+                f"the etcd prefix {self._root[:-1]!r} belongs to {owner['lab']!r}, not to "
+                f"{lab!r}: choose another with --cluster-prefix"
             )
         known = await self._first(f"coordinator/{name}", {"life": incarnation})
         if known["life"] != incarnation:
             raise Refused(
-                f"another coordinator is called {name!r} below the prefix {self._root[:-1]!r}: give"
-                " this one another --leader-name, or its cluster another --cluster-prefix"
+                f"another coordinator named {name!r} uses the prefix {self._root[:-1]!r}: choose "
+                "another --leader-name, or another --cluster-prefix for this cluster"
             )
 
     async def _first(self, key: str, value: store.Value) -> store.Value:
-        """What `key` holds; `value`, if nothing was there before."""
+        """Create `key` with `value` if it is absent, and return the stored value."""
         row = await self.get(key)
         if row.value is None:
             body = {
                 "compare": [self._unchanged(key, 0)],
                 "success": [self._write(key, store.pack(value))],
             }
-            with contextlib.suppress(StoreIndefinite):  # the row itself says whose it is
+            with contextlib.suppress(StoreIndefinite):  # the next read shows who won
                 await self._gateway.change("kv/txn", body)
             row = await self.get(key)
         if row.value is None:
-            raise StoreError(f"etcd did not confirm the row {key!r}: start again")
+            raise StoreError(
+                f"etcd did not confirm writing the row {key!r}: restart the coordinator"
+            )
         return row.value
 
     async def get(self, key: str) -> Row:
@@ -162,7 +164,7 @@ class EtcdStore:
 
     async def range(self, prefix: str, after_key: str = "", limit: int = 1000) -> tuple[Row, ...]:
         self._check_open()
-        # The first key behind `after_key` is that key with the smallest of bytes added.
+        # The smallest key after `after_key` is that key followed by a zero byte.
         begin = max(prefix, f"{after_key}\0") if after_key else prefix
         end = store.prefix_end(prefix)
         if begin >= end:
@@ -174,7 +176,7 @@ class EtcdStore:
     async def watch(self, prefix: str, from_revision: int) -> AsyncGenerator[Row, None]:
         next_revision = max(1, from_revision)
         while not self._closed.is_set():
-            # Events of one revision come in one piece, so what follows it is a clean start.
+            # All events of a revision arrive in one batch, so the watch can resume after any batch.
             async with aclosing(self._streamed(prefix, next_revision)) as pieces:
                 async for piece in pieces:
                     for row in piece:
@@ -198,14 +200,14 @@ class EtcdStore:
                 if "compact_revision" in said:
                     forgotten = int(said["compact_revision"])
                     raise Compacted(
-                        f"deletions up to revision {forgotten} are forgotten: "
-                        f"read the range anew instead of watching from {revision}"
+                        f"deletions up to revision {forgotten} were compacted: read the range "
+                        f"again instead of watching from {revision}"
                     )
                 if rows := [self._changed(event) for event in said.get("events", ())]:
                     yield rows
 
     async def revision(self) -> int:
-        """The newest revision of this etcd."""
+        """Return etcd's latest revision."""
         self._check_open()
         return _revision(await self._gateway.read("kv/range", {"key": self.key(TERM_KEY)}))
 
@@ -218,7 +220,7 @@ class EtcdStore:
             raise StoreError("the store is closed")
 
     async def term_content(self, term: int) -> bytes | StaleTerm:
-        """The very bytes of the term row under `term`: it is written once, so they never change."""
+        """Return the exact bytes of the term row for `term`. They are written once and cached."""
         known = self._terms.get(term)
         if known is not None:
             return known
@@ -231,11 +233,11 @@ class EtcdStore:
         self._terms = {term: content}
         return content
 
-    # ---- etcd's words
+    # ---- etcd request and response encoding
 
     def key(self, key: str) -> str:
         if len(key.encode()) > KEY_BYTES_MAX + 8:
-            raise ValueError(f"{key[:40]!r}... is no key: it has at most {KEY_BYTES_MAX} bytes")
+            raise ValueError(f"invalid key {key[:40]!r}...: the limit is {KEY_BYTES_MAX} bytes")
         return coded(self._root + key)
 
     def _unchanged(self, key: str, revision: int) -> Data:
@@ -255,7 +257,7 @@ class EtcdStore:
         try:
             value = store.unpack(decoded(kv.get("value", "")))
         except ValueError as exc:
-            raise StoreError(f"etcd's row {key!r} is not one of ours: {exc}") from exc
+            raise StoreError(f"the etcd row {key!r} is not an hvlab row: {exc}") from exc
         return Row(key, value, int(kv["mod_revision"]))
 
     def _changed(self, event: Data) -> Row:

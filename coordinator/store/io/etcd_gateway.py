@@ -1,6 +1,7 @@
-"""etcd over HTTP: its v3 JSON gateway, several endpoints, and whether a failed call may have acted.
+"""A client for etcd's v3 JSON gateway, with endpoint failover.
 
-Keys and values travel in base64, 64-bit numbers as text, and a field that is zero is left out.
+Errors distinguish calls that definitely failed from those that may have been applied. On the wire,
+keys and values are base64, 64-bit numbers are strings, and zero fields are omitted.
 """
 
 import base64
@@ -18,7 +19,7 @@ Data = dict[str, Any]
 
 CONNECT_S = 0.5
 ANSWER_S = 2.0
-"""A healthy etcd answers in milliseconds, one that elects its leader within about a second."""
+"""A healthy etcd responds in milliseconds, or in about a second during a leader election."""
 
 DEFINITE = (
     "too many requests",
@@ -32,16 +33,16 @@ DEFINITE = (
     "required revision",
     "illegal base64",
 )
-"""What etcd says before it has done anything; after all else a change may have happened."""
+"""Errors that etcd returns before changing anything. After any other, a write may have applied."""
 
 ENDPOINTS_MAX = 16
 
 
 def check_endpoint(url: str) -> str:
-    """`url` without its last slash; ValueError says how to write one."""
+    """Return `url` without a trailing slash. Raises ValueError if it is not an endpoint."""
     parts = urlsplit(url)
     if parts.scheme not in ("http", "https") or not parts.hostname or parts.path.strip("/"):
-        raise ValueError(f"{url!r} is no endpoint of etcd: write http://ADDRESS:PORT")
+        raise ValueError(f"invalid etcd endpoint {url!r}: expected http://ADDRESS:PORT")
     return url.rstrip("/")
 
 
@@ -54,23 +55,25 @@ def decoded(text: str) -> bytes:
 
 
 class _NotSent(Exception):
-    """This endpoint has not even got the request."""
+    """The request never reached the endpoint."""
 
 
 class Gateway:
-    """Calls of etcd by any of its members: the one that answered last is asked first."""
+    """Calls etcd through any of its members, starting with the one that responded last."""
 
     def __init__(self, endpoints: Sequence[str]) -> None:
         if not 1 <= len(endpoints) <= ENDPOINTS_MAX:
-            raise ValueError(f"{len(endpoints)} endpoints of etcd: name 1 to {ENDPOINTS_MAX}")
+            raise ValueError(
+                f"{len(endpoints)} etcd endpoints were given: expected 1 to {ENDPOINTS_MAX}"
+            )
         self._endpoints = [check_endpoint(url) for url in endpoints]
         self._at = 0
         self._listening_at = 0
-        """Apart from `_at`: a silent stream says nothing against the member that answers calls."""
-        # Read here, since whoever imported aiohttp may have left the machine's authorities out.
+        """Separate from `_call_index`: an idle stream does not mean that calls would fail."""
+        # Load CA certificates here, since aiohttp may have been imported without them.
         is_secret = any(url.startswith("https:") for url in self._endpoints)
         trusted = ssl.create_default_context() if is_secret else True
-        # trust_env stays off: a proxy of the environment is for other programs.
+        # trust_env stays off, so that proxy variables in the environment are ignored.
         self._session = aiohttp.ClientSession(connector=aiohttp.TCPConnector(ssl=trusted))
 
     async def close(self) -> None:
@@ -81,7 +84,7 @@ class Gateway:
         return self._session.closed
 
     async def read(self, path: str, body: Mapping[str, Any]) -> Data:
-        """Ask what changes nothing, of each member until one answers; StoreError if none does."""
+        """Send a read to each member in turn. Raises StoreError if none responds."""
         why = ""
         for _ in self._endpoints:
             try:
@@ -89,10 +92,10 @@ class Gateway:
             except (_NotSent, StoreIndefinite) as exc:
                 why = str(exc)
                 self._turn()
-        raise StoreError(f"etcd does not answer: {why}")
+        raise StoreError(f"etcd is not responding: {why}")
 
     async def change(self, path: str, body: Mapping[str, Any], answer_s: float = ANSWER_S) -> Data:
-        """Ask for a change, of the next member only if this one never got it."""
+        """Send a write. Try the next member only if the request was never delivered."""
         why = ""
         for _ in self._endpoints:
             try:
@@ -103,14 +106,14 @@ class Gateway:
             except StoreIndefinite:
                 self._turn()
                 raise
-        raise StoreError(f"no member of etcd can be reached: {why}")
+        raise StoreError(f"no etcd member is reachable: {why}")
 
     async def stream(
         self, path: str, body: Mapping[str, Any], silence_s: float
     ) -> AsyncGenerator[Data, None]:
-        """What one member streams; ends when it breaks, or has said nothing for so long."""
+        """Yield one member's stream until it breaks or is idle for `idle_timeout_s`."""
         timeout = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_S, sock_read=silence_s)
-        # A member without a leader ends the stream instead of staying silent for ever.
+        # Make a member without a leader end the stream instead of staying silent forever.
         headers = {"Grpc-Metadata-hasleader": "true"}
         try:
             async with self._session.post(
@@ -123,7 +126,7 @@ class Gateway:
                         if line.strip():
                             yield _result(json.loads(line))
         except (aiohttp.ClientError, OSError, ValueError):
-            pass  # whoever listens begins anew behind what it has seen
+            pass  # the caller resumes after the last revision it saw
         self._listening_at = (self._listening_at + 1) % len(self._endpoints)
 
     def _url(self, path: str, at: int) -> str:
@@ -143,23 +146,25 @@ class Gateway:
         except (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError) as exc:
             raise _NotSent(f"{url}: {exc}") from exc
         except (TimeoutError, aiohttp.ClientError, OSError) as exc:
-            reason = str(exc) or "it took too long"
-            raise StoreIndefinite(f"{url} did not answer: {reason}") from exc
+            reason = str(exc) or "timed out"
+            raise StoreIndefinite(f"{url} did not respond: {reason}") from exc
         try:
             said = json.loads(content)
             if not isinstance(said, dict):
-                raise ValueError("no object")
+                raise ValueError("not a JSON object")
         except ValueError as exc:
-            raise StoreIndefinite(f"{url} answered {content[:100]!r}, which is not etcd's") from exc
+            raise StoreIndefinite(
+                f"{url} returned {content[:100]!r}, which is not an etcd response"
+            ) from exc
         if response.status == 200 and "error" not in said:
             return _result(said)
         reason = str(said.get("error", content[:100]))
         if any(words in reason for words in DEFINITE):
-            raise StoreError(f"etcd refused: {reason}")
-        raise StoreIndefinite(f"etcd did not confirm: {reason}")
+            raise StoreError(f"etcd rejected the request: {reason}")
+        raise StoreIndefinite(f"etcd did not confirm the request: {reason}")
 
 
 def _result(said: Data) -> Data:
-    """Streaming calls wrap each answer once more."""
+    """Remove the extra envelope that streaming calls put around each response."""
     inner = said.get("result", said)
     return inner if isinstance(inner, dict) else said

@@ -1,7 +1,7 @@
-"""The store in one SQLite file: the embedded default, for one coordinator.
+"""The SQLite backend: the default store, for a single coordinator.
 
-One thread owns the connection, so a transaction is one hop away from the event loop and the file
-sees one statement at a time. The layout of the file and what may go wrong with it is in `_File`.
+One worker thread owns the connection, so statements run one at a time and off the event loop.
+`_File` has the SQL and the failure handling.
 """
 
 import asyncio
@@ -35,20 +35,20 @@ from protocol.io.threads import WorkThread
 T = TypeVar("T")
 
 STORE = "coordinator.sqlite"
-"""The store's name in a coordinator's state folder."""
+"""File name of the store in a coordinator's state folder."""
 
 TOMBSTONE_REVISIONS = 10_000
-"""For how many revisions a deletion is remembered, so that a watch may begin that far back."""
+"""Number of revisions for which deletions are retained, and so how far back a watch may start."""
 
 WATCH_PAGE_ROWS = 256
 
 LOG_BYTES = 4 << 20
-"""What the log grows to before SQLite writes it from its beginning again: 1,000 pages."""
+"""Size at which SQLite restarts the write-ahead log (WAL): 1,000 pages."""
 
 LAYOUT = (
     "CREATE TABLE rows (key TEXT PRIMARY KEY, revision INTEGER NOT NULL, value BLOB) WITHOUT ROWID",
     "CREATE INDEX rows_by_revision ON rows (revision)",
-    # A row without value is a tombstone: it tells watchers of the deletion.
+    # A row with a NULL value is a tombstone, which lets watchers see the deletion.
     "CREATE INDEX tombstones ON rows (revision) WHERE value IS NULL",
     "CREATE TABLE forgotten (revision INTEGER NOT NULL)",
     "INSERT INTO forgotten VALUES (0)",
@@ -58,7 +58,7 @@ LAYOUT = (
 
 
 class SqliteStore:
-    """`coordinator.store.interface.Store` on a file of this machine; `open` makes or opens it."""
+    """A `Store` in a local file. `open` creates the file if needed."""
 
     def __init__(self, path: Path) -> None:
         self._loop = asyncio.get_running_loop()
@@ -70,7 +70,7 @@ class SqliteStore:
 
     @classmethod
     async def open(cls, path: Path, tombstone_revisions: int = TOMBSTONE_REVISIONS) -> Self:
-        """Hold the store at `path` until `close` or death, or say in one sentence why not."""
+        """Open and lock the store until `close` or process exit. Raises StoreError on failure."""
         opened = cls(path)
         try:
             opened._lock.callback(os.close, _claim(path))
@@ -97,11 +97,11 @@ class SqliteStore:
         return await self._ask(lambda: self._file.range(prefix, after_key, limit))
 
     async def secret(self) -> bytes:
-        """What all leaders of this store share; drawn when it is first asked for."""
+        """Return the secret shared by all leaders of this store, creating it on first use."""
         return await self._ask(self._file.secret)
 
     async def watch(self, prefix: str, from_revision: int) -> AsyncGenerator[Row, None]:
-        """The file is the queue: a watcher is only told when to look, however slow it is."""
+        """Yield changes by rereading the file on each wakeup, so a slow watcher needs no buffer."""
         bell = asyncio.Event()
         self._bells[bell] = prefix
         seen = (from_revision, "")
@@ -136,8 +136,8 @@ class SqliteStore:
         return await self._thread.run(question)
 
     def _written(self, keys: Collection[str]) -> None:
-        """Called on the store's thread: watchers hear of it even if the asker was cancelled."""
-        if self._bells:  # who hangs one up later looks into the file behind this transaction
+        """Wake the watchers. Runs on the store thread, so also if the writer was cancelled."""
+        if self._bells:  # a watcher that registers later reads the file after this transaction
             self._loop.call_soon_threadsafe(self._ring, keys)
 
     def _ring(self, keys: Collection[str]) -> None:
@@ -147,9 +147,9 @@ class SqliteStore:
 
 
 class _File:
-    """The rows in their file. After a COMMIT without a clear answer the file is opened anew.
+    """The SQLite connection. It is reopened after a COMMIT with an unknown outcome.
 
-    Opening reads the log from the disk, which decides once and for all whether the commit is in it.
+    Reopening recovers the WAL from disk, which settles whether the commit was applied.
     """
 
     def __init__(self, path: Path, written: Callable[[Collection[str]], None]) -> None:
@@ -158,7 +158,7 @@ class _File:
         self._db: sqlite3.Connection | None = None
 
     def prepare(self, tombstone_revisions: int) -> None:
-        """Make the tables of a new file, and forget deletions of long ago."""
+        """Create the schema in a new file, and compact old tombstones."""
         check_store(self._path)
         with self._transaction(()) as db:
             if db.execute("PRAGMA application_id").fetchone() != (APPLICATION_ID,):
@@ -220,19 +220,19 @@ class _File:
             (forgotten,) = db.execute("SELECT revision FROM forgotten").fetchone()
         if max(from_revision, 1) <= forgotten:
             raise Compacted(
-                f"deletions up to revision {forgotten} are forgotten: "
-                f"read the range anew instead of watching from {from_revision}"
+                f"deletions up to revision {forgotten} were compacted: read the range again "
+                f"instead of watching from {from_revision}"
             )
 
     def close(self) -> None:
         if self._db is not None:
             db, self._db = self._db, None
-            with contextlib.suppress(sqlite3.Error):  # what was acknowledged is in the log already
+            with contextlib.suppress(sqlite3.Error):  # acknowledged commits are in the WAL
                 db.close()
 
     @contextlib.contextmanager
     def _transaction(self, keys: Collection[str]) -> Iterator[sqlite3.Connection]:
-        """All or nothing; from COMMIT on, a failure leaves open which of the two."""
+        """Run an atomic transaction. Raises StoreIndefinite if COMMIT itself fails."""
         with self._statements() as db:
             db.execute("BEGIN IMMEDIATE")
             try:
@@ -245,13 +245,15 @@ class _File:
                 db.execute("COMMIT")
             except sqlite3.Error as exc:
                 self.close()
-                raise StoreIndefinite(f"the store {self._path} did not confirm: {exc}") from exc
+                raise StoreIndefinite(
+                    f"the store {self._path} did not confirm the commit: {exc}"
+                ) from exc
             finally:
                 self._written(keys)
 
     @contextlib.contextmanager
     def _statements(self) -> Iterator[sqlite3.Connection]:
-        """Where the database's errors turn into ours: definite ones, short of COMMIT."""
+        """Yield the connection, and translate SQLite errors to definite StoreErrors."""
         try:
             if self._db is None:
                 self._db = _connected(self._path)
@@ -264,7 +266,7 @@ class _File:
 def _connected(path: Path) -> sqlite3.Connection:
     db = sqlite3.connect(path, isolation_level=None, timeout=1.0)
     try:
-        # Locked before the first look at the log, the log's index stays in this process's memory.
+        # Locking before the first WAL access keeps the WAL index in this process's memory.
         db.execute("PRAGMA locking_mode = EXCLUSIVE")
         check_ours(db, path)
         db.execute("PRAGMA journal_mode = WAL")
@@ -277,10 +279,11 @@ def _connected(path: Path) -> sqlite3.Connection:
 
 
 def _lay_out_log(path: Path) -> None:
-    """Give the log its size beforehand: a commit that makes it longer has to flush that, too.
+    """Preallocate the WAL, because a commit that extends the file must also flush its size.
 
-    SQLite reads a log up to the first frame without its salt and checksum, which zeros lack ("WAL
-    File Format" in its documentation). Where there is no room for them commits are only slower.
+    SQLite stops reading a WAL at the first frame without a valid salt and checksum, so the zeros
+    are ignored ("WAL File Format" in its documentation). If the disk is full, commits are merely
+    slower.
     """
     with contextlib.suppress(OSError), Path(f"{path}-wal").open("r+b", buffering=0) as log:
         log.write(bytes(max(0, LOG_BYTES - log.seek(0, os.SEEK_END))))
@@ -299,7 +302,7 @@ def _get(db: sqlite3.Connection, key: str) -> Row:
 
 
 def _changed(db: sqlite3.Connection, txn: Txn) -> list[str]:
-    """The keys of compared rows that have another revision; no value is read for it."""
+    """Return the compared keys whose revision differs, without reading their values."""
     keys = [compare.key for compare in txn.compares]
     places = ",".join("?" * len(keys))
     found = f"SELECT key, revision FROM rows WHERE key IN ({places}) AND value IS NOT NULL"
@@ -308,13 +311,13 @@ def _changed(db: sqlite3.Connection, txn: Txn) -> list[str]:
 
 
 def _revision(db: sqlite3.Connection) -> int:
-    """The newest revision is always in the table: its tombstones are too young to be forgotten."""
+    """Return the latest revision. Its rows are always present, as it is never compacted."""
     (revision,) = db.execute("SELECT ifnull(max(revision), 0) FROM rows").fetchone()
     return int(revision)
 
 
 def _write(db: sqlite3.Connection, writes: Iterable[tuple[str, bytes | None]]) -> int:
-    """Write what changes something under the next revision, and tell the newest one."""
+    """Apply the effective writes under the next revision, and return the latest revision."""
     newest = _revision(db)
     changes = [
         (key, newest + 1, content)
@@ -326,7 +329,7 @@ def _write(db: sqlite3.Connection, writes: Iterable[tuple[str, bytes | None]]) -
 
 
 def _claim(path: Path) -> int:
-    """Make the folder and file if need be, and hold the lock that ends with this process."""
+    """Create the folder and file if needed, and take a lock that ends with this process."""
     try:
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         lock_fd = os.open(f"{path}.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
@@ -339,20 +342,20 @@ def _claim(path: Path) -> int:
             holder = os.pread(lock_fd, 32, 0).decode(errors="replace").strip() or "unknown"
             os.close(lock_fd)
             raise StoreTaken(
-                f"the store {path} is held by the coordinator with pid {holder}: "
-                "stop that one, or give this one a store of its own"
+                f"the store {path} is locked by the coordinator with pid {holder}: stop that one, "
+                "or use another state folder"
             ) from None
         except BaseException:
             os.close(lock_fd)
             raise
     except OSError as exc:
-        raise StoreError(f"the store {path} cannot be made or opened: {exc.strerror}") from exc
+        raise StoreError(f"the store {path} cannot be created or opened: {exc.strerror}") from exc
     return lock_fd
 
 
 @contextlib.contextmanager
 def claimed(path: Path) -> Iterator[None]:
-    """Hold the store at `path` so that no coordinator can; StoreTaken if one does."""
+    """Lock the store against coordinators. Raises StoreLocked if one already has it."""
     lock_fd = _claim(path)
     try:
         yield
@@ -361,7 +364,7 @@ def claimed(path: Path) -> Iterator[None]:
 
 
 def _sync_folder(folder: Path) -> None:
-    """A new file survives a loss of power only once its folder's entry is on the disk."""
+    """Flush the folder, so that a new file's directory entry survives a power loss."""
     fd = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
     try:
         os.fsync(fd)

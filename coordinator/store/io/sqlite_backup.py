@@ -1,8 +1,8 @@
-"""A store's backup, taken while its coordinator runs, and put back once it has stopped.
+"""Online backup and offline restore of a SQLite store.
 
-The coordinator holds its database for itself alone, so no other process can open it. But whatever
-is in its file and its log at one moment is a whole store, as it would be found after a loss of
-power: read while the file did not change, the two are a backup.
+The coordinator locks its database exclusively, so no other process can open it. However, the file
+and its WAL at any one moment are crash-consistent. A backup therefore copies both, and retries if
+they changed during the read.
 """
 
 import argparse
@@ -20,18 +20,18 @@ from coordinator.store.io.sqlite_check import SIDES, Contents, check_store
 from protocol.errors import ClusterError, Refused, StoreError
 
 TRIES = 100
-"""A file that changes under every one of so many readings is being written without a pause."""
+"""Maximum attempts to read a consistent copy of a store that is being written."""
 
 WORDS = ("backup", "restore")
 
 
 def backup(state_dir: Path, to: Path) -> Contents:
-    """Write what the store in `state_dir` holds now to the new file `to`."""
+    """Back up the store in `state_dir` to the new file `to`."""
     path = state_dir / STORE
     if not path.is_file():
-        raise Refused(f"there is no store {path}: name the state folder of a coordinator")
+        raise Refused(f"there is no store at {path}: specify a coordinator's state folder")
     if to.exists():
-        raise Refused(f"{to} exists already: name a new file for the backup")
+        raise Refused(f"{to} already exists: choose a new file for the backup")
     write_set = to.with_name(f".{to.name}.new")
     try:
         file, log = _at_one_moment(path)
@@ -39,9 +39,9 @@ def backup(state_dir: Path, to: Path) -> Contents:
         _write(Path(f"{write_set}-wal"), log)
         found = check_store(write_set)
         if found is None:
-            raise Refused(f"the store {path} is still empty: there is nothing to keep")
+            raise Refused(f"the store {path} is empty: there is nothing to back up")
         with closing(sqlite3.connect(write_set, isolation_level=None)) as db:
-            db.execute("PRAGMA journal_mode = DELETE")  # the log's content goes into the file
+            db.execute("PRAGMA journal_mode = DELETE")  # checkpoints the WAL into the file
         _sync(write_set)
         write_set.rename(to)
         _sync(to.parent)
@@ -54,16 +54,18 @@ def backup(state_dir: Path, to: Path) -> Contents:
 
 
 def restore(state_dir: Path, source: Path, *, force: bool = False) -> Contents:
-    """Put the backup `source` in place of the store in `state_dir`, which is kept beside it.
+    """Replace the store in `state_dir` with the backup `source`, keeping the old files beside it.
 
-    Refused while a coordinator runs on it; and without `force` if it is another cluster's, or newer
-    than the backup.
+    Fails while a coordinator uses the store. Without `force` it also fails if the store belongs to
+    another cluster or is newer than the backup.
     """
     if not source.is_file():
-        raise Refused(f"there is no backup {source}: name a file that backup has written")
+        raise Refused(
+            f"there is no backup at {source}: specify a file written by the backup command"
+        )
     kept = check_store(source)
     if kept is None:
-        raise Refused(f"{source} holds no store: name a file that backup has written")
+        raise Refused(f"{source} contains no store: specify a file written by the backup command")
     path = state_dir / STORE
     with claimed(path):
         if not force:
@@ -89,23 +91,23 @@ def _check_replaceable(path: Path, source: Path, kept: Contents) -> None:
     try:
         there = check_store(path)
     except StoreError:
-        return  # it is damaged, or no store at all: that is what a backup is for
+        return  # a damaged or foreign file may always be replaced
     if there is None:
         return
     if there.cluster_id not in ("", kept.cluster_id):
         raise Refused(
-            f"{path} is the store of cluster {there.cluster!r} ({there.cluster_id}) and {source} of"
-            f" {kept.cluster!r} ({kept.cluster_id}): say --force to replace one by the other"
+            f"{path} belongs to cluster {there.cluster!r} ({there.cluster_id}), but {source} is a "
+            f"backup of {kept.cluster!r} ({kept.cluster_id}): pass --force to replace it anyway"
         )
     if (there.term, there.revision) > (kept.term, kept.revision):
         raise Refused(
-            f"{path} is newer (term {there.term}, revision {there.revision}) than {source} (term"
-            f" {kept.term}, revision {kept.revision}): say --force to lose what came between"
+            f"{path} is newer (term {there.term}, revision {there.revision}) than {source} (term "
+            f"{kept.term}, revision {kept.revision}): pass --force to discard the newer changes"
         )
 
 
 def _at_one_moment(path: Path) -> tuple[bytes, bytes]:
-    """File and log that belong together: neither was begun anew while they were read."""
+    """Read the file and its WAL, retrying if a checkpoint or WAL restart intervened."""
     log_path = Path(f"{path}-wal")
     for _ in range(TRIES):
         file = path.read_bytes()
@@ -113,7 +115,7 @@ def _at_one_moment(path: Path) -> tuple[bytes, bytes]:
         again = log_path.read_bytes() if log_path.exists() else b""
         if path.read_bytes() == file and again.startswith(log):
             return file, log
-    raise StoreError(f"the store {path} changes without a pause: try again")
+    raise StoreError(f"the store {path} kept changing during the backup: try again")
 
 
 def _write(path: Path, content: bytes) -> None:
@@ -136,16 +138,24 @@ class _Parser(argparse.ArgumentParser):
 
 
 def main(args: Sequence[str]) -> int:
-    """`python -m coordinator backup|restore`."""
+    """Run `python -m coordinator backup|restore` and return the exit code."""
     words = _Parser(prog="python -m coordinator", allow_abbrev=False)
     kinds = words.add_subparsers(dest="word", required=True, parser_class=_Parser)
-    saving = kinds.add_parser("backup", help="copy a store, also while its coordinator runs")
-    saving.add_argument("--state-dir", type=Path, required=True, help="of the coordinator")
-    saving.add_argument("--to", type=Path, required=True, metavar="FILE", help="a new file")
-    putting = kinds.add_parser("restore", help="put a backup back; its coordinator must not run")
-    putting.add_argument("--state-dir", type=Path, required=True, help="of the coordinator")
+    saving = kinds.add_parser("backup", help="back up a store, even while its coordinator runs")
+    saving.add_argument(
+        "--state-dir", type=Path, required=True, help="the coordinator's state folder"
+    )
+    saving.add_argument(
+        "--to", type=Path, required=True, metavar="FILE", help="backup file to create"
+    )
+    putting = kinds.add_parser("restore", help="restore a backup; stop the coordinator first")
+    putting.add_argument(
+        "--state-dir", type=Path, required=True, help="the coordinator's state folder"
+    )
     putting.add_argument("--from", type=Path, required=True, metavar="FILE", dest="source")
-    putting.add_argument("--force", action="store_true", help="replace a newer or another store")
+    putting.add_argument(
+        "--force", action="store_true", help="replace a newer store or another cluster's store"
+    )
     chosen = words.parse_args(args)
     try:
         if chosen.word == "backup":
@@ -155,7 +165,7 @@ def main(args: Sequence[str]) -> int:
     except ClusterError as exc:
         sys.stderr.write(f"coordinator: {exc}\n")
         return 1
-    done = "kept" if chosen.word == "backup" else "is in place"
+    done = "backed up" if chosen.word == "backup" else "restored"
     with contextlib.suppress(BrokenPipeError):
         print(f"cluster {found.cluster!r}, term {found.term}, revision {found.revision}: {done}")
     return 0

@@ -1,7 +1,7 @@
-"""Whether a store's file can be lived with, found out on a copy: the file itself stays as it is.
+"""Integrity check of a SQLite store, run on a temporary copy.
 
-Opening a database may already change it (its log is written back when it is closed), so a damaged
-one would be half repaired before anybody knew.
+Merely opening and closing a database checkpoints its WAL, which would modify a damaged store before
+anyone could inspect it.
 """
 
 import sqlite3
@@ -18,17 +18,16 @@ from protocol.errors import StoreError
 APPLICATION_ID = 0x68766C62  # "hvlb"
 SCHEMA = 1
 SIDES = ("", "-wal")
-"""The file and its log: together they are the store. (Its index is made anew from the log.)"""
+"""Suffixes of the files that make up a store. The WAL index is rebuilt from the WAL."""
 
 REMEDY = (
-    "put back a backup with python -m coordinator restore, or name another state folder to begin"
-    " anew"
+    "restore a backup with python -m coordinator restore, or use another state folder to start over"
 )
 
 
 @dataclass(frozen=True, slots=True)
 class Contents:
-    """What tells two stores apart, and which of them is newer."""
+    """The identity and age of a store."""
 
     cluster_id: str
     cluster: str
@@ -37,7 +36,7 @@ class Contents:
 
 
 def check_store(path: Path) -> Contents | None:
-    """What the store at `path` holds; None if it is still empty. StoreError says what is off."""
+    """Check the store and return its summary, or None if it is empty. Raises StoreError."""
     if not path.exists() or sum(side.stat().st_size for side in _sides(path)) == 0:
         return None
     with tempfile.TemporaryDirectory(prefix="hvlab-store-") as folder:
@@ -58,7 +57,7 @@ def _sides(path: Path) -> list[Path]:
 
 
 def contents(db: sqlite3.Connection, path: Path) -> Contents | None:
-    """Look through the whole database; `path` is what it is called in what goes wrong."""
+    """Scan the whole database. `path` is used only in error messages."""
     check_ours(db, path)
     (tables,) = db.execute("SELECT count(*) FROM sqlite_master").fetchone()
     if tables == 0:
@@ -82,14 +81,14 @@ def contents(db: sqlite3.Connection, path: Path) -> Contents | None:
 
 
 def check_ours(db: sqlite3.Connection, path: Path) -> None:
-    """Refuse a file that we did not make, or cannot know, before anything in it is touched."""
+    """Reject another program's database or a newer schema, before anything is modified."""
     (ours,) = db.execute("PRAGMA application_id").fetchone()
     (layout,) = db.execute("PRAGMA user_version").fetchone()
     (tables,) = db.execute("SELECT count(*) FROM sqlite_master").fetchone()
     if ours != APPLICATION_ID and (ours, tables) != (0, 0):
-        raise StoreError(f"{path} is a database of another program: name a new file")
+        raise StoreError(f"{path} is another program's database: use a new file")
     if layout > SCHEMA:
         raise StoreError(
-            f"the store {path} has layout {layout} and this version knows up to {SCHEMA}: "
-            "use the version that wrote it, or a newer one"
+            f"the store {path} has schema version {layout}, but this version supports up to "
+            f"{SCHEMA}: use the version that wrote it, or a newer one"
         )

@@ -63,7 +63,7 @@ def test_what_others_need_comes_online_before_them_and_goes_offline_after() -> N
     for order in itertools.permutations("abcd"):
         needs = {name: tuple(order[:at]) for at, name in enumerate(order)}
         assert online_order(needs) == list(order)
-    with pytest.raises(ValueError, match="in a circle: a, b"):
+    with pytest.raises(ValueError, match="circular dependency: a, b"):
         online_order({"a": ("b",), "b": ("a",), "c": ()})
 
 

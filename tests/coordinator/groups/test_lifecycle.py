@@ -53,7 +53,7 @@ def test_a_vm_that_is_not_started_belongs_to_nobodys_life() -> None:
     [
         (create(WEB), 409, "vm-exists", "another name"),
         (create(VmName("a/b")), 422, "bad-name", "letters"),
-        (create(VmName("..")), 422, "bad-name", "either end"),
+        (create(VmName("..")), 422, "bad-name", "starting and ending"),
         (create(size=spec(0)), 422, "bad-memory", "0 bytes"),
         (create(size=spec(-4096)), 422, "bad-memory", "-4096 bytes"),
         (create(size=spec(5000)), 422, "bad-memory", "multiple of the page"),
@@ -161,7 +161,7 @@ def test_a_vm_that_has_room_nowhere_is_not_started() -> None:
     stage.vm(on=False, live=False, memory_bytes=128 * MIB)
 
     refusal = stage.declined(TurnOn(ASKER, SQL))
-    assert (refusal.code, str(128 * MIB) in refusal.message) == ("no-memory", True)
+    assert (refusal.code, "128 MiB" in refusal.message) == ("no-memory", True)
     assert stage.declined(TurnOn(ASKER, VmName("nope"))).status == 404
 
 
@@ -182,7 +182,7 @@ def test_a_vm_that_is_still_stopping_starts_anew_once_it_has_stopped() -> None:
 
     assert (stage.row().on, stage.row().live, stage.row().epoch) == (True, True, 2)
     again = stage.declined(TurnOn(ASKER, SQL))
-    assert (again.status, "on already" in again.message) == (409, True)
+    assert (again.status, "already on" in again.message) == (409, True)
 
 
 # ---- stopping

@@ -86,7 +86,7 @@ def test_why_a_vm_has_no_place_is_written_once() -> None:
     stage.vm(live=False)
 
     assert ids_of(stage.write(Give(SQL))) == [1205]
-    assert stage.row().waiting == f"no node that is Up has {64 * MIB} bytes of memory free for it"
+    assert stage.row().waiting == "no node that is Up has 64 MiB of memory free for it"
     assert Give(SQL).prepare(stage.state) is None
 
     stage.connect("c", memory_bytes=NODE_BYTES)

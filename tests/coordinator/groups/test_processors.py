@@ -66,15 +66,15 @@ def test_a_guest_goes_on_wherever_all_that_it_was_given_is(
 def test_a_migration_is_refused_by_the_flags_and_the_node_that_lacks_them() -> None:
     assert refused(stage_of(NEW, OLD, NEW), B) == (
         "VM sql01 uses popcnt, rdtscp, sse4_2, which the processor of node b lacks (21502):"
-        " choose c, or make it compatible while it is off."
+        " choose c, or turn it off and make it compatible."
     )
 
 
 @pytest.mark.parametrize("compatible", [False, True])
 def test_no_running_vm_goes_from_one_maker_to_the_other(compatible: bool) -> None:
     assert refused(stage_of(NEW, OTHER, compatible=compatible), B) == (
-        "VM sql01 runs on a processor by Intel and node b has one by AMD (21502): turn it off and"
-        " start it there."
+        "VM sql01 runs on a processor from Intel, but node b has one from AMD (21502): turn it"
+        " off and start it there."
     )
 
 
@@ -95,7 +95,7 @@ def test_where_no_other_processor_will_do_that_is_the_reason_and_not_memory() ->
     stage = stage_of(NEW, OLD, OTHER)
     sentence = refused(stage, None)
 
-    assert sentence.startswith("No other node that is connected has a processor with all that VM")
+    assert sentence.startswith("No other connected node has all the processor features that VM")
     forecast = DrainForecast(A, 1)
     assert forecast.place(stage.state, stage.row()) is None
     assert forecast.data()["stay"] == [{"vm": SQL, "reason": sentence}]
@@ -119,7 +119,7 @@ def test_what_a_vm_uses_of_a_processor_changes_only_while_it_is_off() -> None:
     stage = stage_of(NEW, OLD)
 
     refusal = stage.declined(LimitProcessor(ASKER, SQL, True))
-    assert (refusal.code, "stop it first" in refusal.message) == ("vm-on", True)
+    assert (refusal.code, "stop it before" in refusal.message) == ("vm-on", True)
     assert stage.declined(LimitProcessor(ASKER, VmName("x"), True)).code == "unknown-vm"
     stage.vm(on=False)
     assert stage.declined(LimitProcessor(ASKER, SQL, True)).code == "vm-on", "it still stops"

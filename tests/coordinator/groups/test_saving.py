@@ -188,7 +188,7 @@ def test_saved_memory_goes_on_only_with_the_processor_that_it_was_given() -> Non
     assert refusal.code == "other-processor"
     assert refusal.message == (
         "VM sql01 uses popcnt, rdtscp, sse4_2, which the processor of node a lacks (21502):"
-        " discard its saved state and start it anew."
+        " discard its saved state and cold-start it."
     )
     with_processors(stage, b=NEW)
     stage.write(TurnOn(ASKER, SQL))

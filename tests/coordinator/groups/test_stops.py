@@ -185,7 +185,7 @@ def test_a_stop_that_is_never_answered_is_told_once_and_frees_nothing() -> None:
 
     assert ids_of(stage.write(stuck)) == [1230, 1146]
     assert stage.row().live, "nobody else may start it"
-    assert "out of the membership" in stage.row().waiting
+    assert "removed from the membership" in stage.row().waiting
     assert stuck.prepare(stage.state) is None
     stage.write(TakeStopped(SQL, life("a"), Epoch(1), ""))
     assert stage.row().waiting == ""

@@ -12,11 +12,11 @@ from tests.coordinator.stage import NODE_BYTES, Stage
     [
         (0, ("0 bytes", "at least 4096")),
         (-4096, ("-4096 bytes", "at least 4096")),
-        (1, ("1 bytes", " 4096 would be")),
-        (5000, ("5000 bytes", "4096 or 8192 would be")),
+        (1, ("1 byte ", "use 4096.")),
+        (5000, ("5000 bytes", "use 4096 or 8192.")),
         (
             NODE_BYTES + 4096,
-            (exact_size(NODE_BYTES + 4096), f"largest has {exact_size(NODE_BYTES)}", "no more"),
+            (exact_size(NODE_BYTES + 4096), f"largest has {exact_size(NODE_BYTES)}", "at most"),
         ),
     ],
 )
@@ -61,4 +61,4 @@ def test_a_guest_that_keeps_its_work_on_a_disk_needs_one() -> None:
 
     assert refusal is not None
     assert (refusal.status, refusal.code) == (422, "no-disk")
-    assert "the VM has none: give it one, on a volume" in refusal.message
+    assert "the VM has none: give it a disk on a shared volume" in refusal.message

@@ -72,7 +72,7 @@ def test_an_import_that_was_begun_waits_for_the_disk() -> None:
     assert not third.core.leads
     refused = third.ask(FormCluster("new", (A,), TIMING))
     assert isinstance(refused, Declined)
-    assert "in part" in refused.message
+    assert "partly restored" in refused.message
 
     register.copy = kept
     third.after(5)

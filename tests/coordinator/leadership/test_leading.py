@@ -33,7 +33,7 @@ def test_it_decides_nothing_before_a_quorum_said_hello() -> None:
     answer = second.ask(StartVm(VmName("sql01")))
     assert isinstance(answer, Declined)
     assert answer.status == 503
-    assert "2 votes are heard and 3 are needed" in answer.message
+    assert "2 votes present, 3 needed" in answer.message
     assert not any(isinstance(action, Transact | Send) for action in second.actions)
 
     second.connect("c")

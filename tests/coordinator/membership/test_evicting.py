@@ -67,7 +67,8 @@ def test_an_evicted_node_is_added_again_only_after_the_delay() -> None:
     early = world.ask(JoinNode(C))
     assert isinstance(early, Declined)
     assert early.code == "evict-delay"
-    assert " s (AddEvictDelay)" in early.message
+    assert "(AddEvictDelay)" in early.message
+    assert early.message.endswith(" s.")
 
     world.ask(SetProperty("AddEvictDelay", 15))
     world.after(10)

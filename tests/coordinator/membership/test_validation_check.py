@@ -43,7 +43,7 @@ def test_nodes_that_nobody_has_validated_are_taken_and_that_is_written_down() ->
     form(world, A, C)
 
     assert world.node("a")["validation"] is None, "that one was not of both"
-    assert formation(world).endswith("It was not validated before.")
+    assert formation(world).endswith("No validation was run beforehand.")
 
 
 def test_nodes_whose_last_validation_has_failed_are_taken_by_force_alone() -> None:
@@ -55,7 +55,7 @@ def test_nodes_whose_last_validation_has_failed_are_taken_by_force_alone() -> No
 
     refusal = form(world, A, B)
     assert isinstance(refusal, Declined)
-    assert (refusal.code, "(force)" in refusal.message) == ("validation-failed", True)
+    assert (refusal.code, "use force" in refusal.message) == ("validation-failed", True)
     assert world.core.picture().status["cluster"] is None
 
     form(world, A, B, force=True)

@@ -66,7 +66,7 @@ def test_a_node_of_another_cluster_is_not_taken() -> None:
     refusal = Join(RequestId(1), D).prepare(stage.state)
 
     assert isinstance(refusal, Declined)
-    assert (refusal.code, "the cluster test" in refusal.message) == ("node-taken", True)
+    assert (refusal.code, "cluster test" in refusal.message) == ("node-taken", True)
 
 
 def test_a_disk_of_another_cluster_is_neither_added_nor_a_witness_nor_tested() -> None:
@@ -78,7 +78,7 @@ def test_a_disk_of_another_cluster_is_neither_added_nor_a_witness_nor_tested() -
         assert isinstance(refusal, Declined)
         assert refusal.code == "disk-in-use"
         assert disk not in queries.available(stage.state)
-        assert in_use(stage.state)[disk] == "a disk of the cluster test"
+        assert in_use(stage.state)[disk] == "a disk of cluster test"
     witness = why_unfit(stage.state, replace(WITNESS, path=witness_path(DATA)))
     assert witness is not None
     assert witness.code == "disk-in-use"

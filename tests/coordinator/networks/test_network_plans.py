@@ -93,17 +93,17 @@ def test_a_row_of_a_network_that_is_not_configured_any_more_says_nothing() -> No
 
 REFUSED = [
     (change("migraton", role=1), "unknown-network", "did you mean 'migration'?"),
-    (change("zzz", role=1), "unknown-network", "there is csv, migration, management."),
-    (change(), "bad-setting", "Nothing of network csv is to change"),
-    (change(role=2), "bad-role", "Role 2 is none"),
-    (change(role=True), "bad-role", "Role True is none"),
-    (change(metric=0), "bad-metric", "it is 1 to 268435455"),
+    (change("zzz", role=1), "unknown-network", "are csv, migration, management."),
+    (change(), "bad-setting", "No change was specified for network csv"),
+    (change(role=2), "bad-role", "Invalid network role 2"),
+    (change(role=True), "bad-role", "Invalid network role True"),
+    (change(metric=0), "bad-metric", "expected 1 to 268435455"),
     (change(metric=METRIC_MAX + 1), "bad-metric", "Metric 268435456"),
-    (change(metric=5, auto_metric=True), "bad-setting", "exclude each other"),
+    (change(metric=5, auto_metric=True), "bad-setting", "mutually exclusive"),
     (order("csv", "manegement"), "unknown-network", "did you mean 'management'?"),
-    (order("csv", "csv"), "bad-order", "csv more than once"),
-    (order("csv", exclude=("csv",)), "bad-order", "tried and excluded"),
-    (order(exclude=("csv", "migration", "management")), "no-network-left", "leave at least one"),
+    (order("csv", "csv"), "bad-order", "csv cannot appear more than once"),
+    (order("csv", exclude=("csv",)), "bad-order", "csv cannot be in both"),
+    (order(exclude=("csv", "migration", "management")), "no-network-left", "role 1 or 3"),
 ]
 
 
@@ -149,7 +149,7 @@ def test_the_last_network_on_which_two_nodes_reach_each_other_stays() -> None:
 
     refusal = stage.declined(change("csv", role=0))
 
-    assert "nodes a and b reach each other (code 5066)" in refusal.message
+    assert "connects nodes a and b (code 5066)" in refusal.message
     stage.write(change("migration", role=0))
 
 
@@ -230,7 +230,7 @@ def test_warnings_name_a_gateway_a_lone_network_and_role_0() -> None:
 
     stage.write(order("management"))
     warnings = order("management").answer(stage.state)["warnings"]
-    assert ["default gateway" in warnings[0], "only one" in warnings[1]] == [True, True]
+    assert ["default gateway" in warnings[0], "no fallback" in warnings[1]] == [True, True]
 
     stage.write(change("csv", role=0))
     stage.write(order("migration", "csv"))

@@ -39,8 +39,8 @@ def test_a_migration_to_a_node_without_the_switch_is_refused_and_told_where_one_
     assert isinstance(refusal, Declined)
     assert (refusal.status, refusal.code) == (409, "no-switch")
     assert refusal.message == (
-        "Node c has no virtual switch 'external', which VM sql01 is on (21502): "
-        "make one of that name there, or choose a or b."
+        "Node c has no virtual switch 'external', which VM sql01 uses (21502): "
+        "create a switch with that name there, or choose a or b."
     )
 
 
@@ -70,7 +70,7 @@ def test_a_failover_passes_by_the_nodes_without_the_switch(stage: Stage) -> None
     vm = stage.state.cache.vms[SQL]
     assert place_for(stage.state, vm) is None
     assert without_place(stage.state, vm) == (
-        "no node has a virtual switch 'external', which it is on"
+        "no node has a virtual switch 'external', which it uses"
     )
 
 
@@ -86,8 +86,8 @@ def test_a_new_vm_is_placed_where_its_switch_is_and_refused_where_it_is_not(stag
     refusal = vm_checks.node_for_new_vm(stage.state, CreateVm(WEB, nowhere, None, True, False, ""))
     assert isinstance(refusal, Declined)
     assert refusal.message == (
-        "VM web01 can go nowhere: no node has a virtual switch 'none', which it is on (21502): "
-        "make one of that name elsewhere."
+        "VM web01 cannot be placed: no node has a virtual switch 'none', which it uses (21502). "
+        "Create a switch with that name on another node."
     )
 
 

@@ -54,26 +54,26 @@ def test_what_was_packed_comes_back_row_for_row() -> None:
 @pytest.mark.parametrize(
     ("content", "why"),
     [
-        (b"", "whole"),
-        (b"no zlib", "cannot be unpacked"),
-        (CONTENT[:-5], "whole"),
-        (zlib.compress(b"\xc1"), "cannot be unpacked"),
-        (remade([], format_=2), "format is 2"),
+        (b"", "truncated"),
+        (b"no zlib", "cannot be decoded"),
+        (CONTENT[:-5], "truncated"),
+        (zlib.compress(b"\xc1"), "cannot be decoded"),
+        (remade([], format_=2), "has format 2"),
         (remade([]), "no cluster"),
-        (remade([["vm/x"]]), "cannot be unpacked"),
-        (remade([[1, {}]]), "text for its key"),
-        (remade([["vm/x", []]]), "text for its key"),
-        (remade([["vm/x\n", {}]]), "is no key"),
-        (spoiled("term", {"term": 9}), "is called term"),
-        (spoiled("secret", {"secret": b"x"}), "is called secret"),
-        (spoiled("event/000000000001", {"id": 1}), "is called event"),
-        (spoiled("cluster-import", {"term": 1, "revision": 1}), "is called cluster-import"),
-        (spoiled("clusters", {}), "not under their keys"),
-        (spoiled("vm/sql01", {"name": "sql01"}), "not of its kind"),
-        (spoiled("view", {"number": "one"}), "not of its kind"),
-        (spoiled("attempt/x", {}), "not of its kind"),
-        (spoiled("node/z", rows_of(BOOK)["node/a"]), "not under their keys"),
-        (spoiled("node/z", {**rows_of(BOOK)["node/a"], "name": "x" * 300_000}), "more than"),
+        (remade([["vm/x"]]), "cannot be decoded"),
+        (remade([[1, {}]]), "string key"),
+        (remade([["vm/x", []]]), "string key"),
+        (remade([["vm/x\n", {}]]), "invalid key"),
+        (spoiled("term", {"term": 9}), "term is not a key"),
+        (spoiled("secret", {"secret": b"x"}), "secret is not a key"),
+        (spoiled("event/000000000001", {"id": 1}), "event/000000000001 is not a key"),
+        (spoiled("cluster-import", {"term": 1, "revision": 1}), "cluster-import is not a key"),
+        (spoiled("clusters", {}), "keys do not match"),
+        (spoiled("vm/sql01", {"name": "sql01"}), "is malformed"),
+        (spoiled("view", {"number": "one"}), "is malformed"),
+        (spoiled("attempt/x", {}), "is malformed"),
+        (spoiled("node/z", rows_of(BOOK)["node/a"]), "keys do not match"),
+        (spoiled("node/z", {**rows_of(BOOK)["node/a"], "name": "x" * 300_000}), "larger than"),
     ],
 )
 def test_anything_else_is_refused_with_a_reason(content: bytes, why: str) -> None:
@@ -85,7 +85,7 @@ def test_a_small_content_that_grows_without_end_is_stopped() -> None:
     bomb = zlib.compress(b"\0" * (database.ROWS_BYTES_MAX + 1))
     assert len(bomb) < 64 * 1024
 
-    with pytest.raises(Damaged, match="more than"):
+    with pytest.raises(Damaged, match="larger than"):
         unpacked(bomb, Term(3), 9)
 
 

@@ -287,15 +287,15 @@ async def test_a_transaction_that_is_too_big_is_refused_before_it_starts(store: 
 @pytest.mark.parametrize(
     ("make", "words"),
     [
-        (lambda: Txn(0), "begin at 1"),
+        (lambda: Txn(0), "start at 1"),
         (lambda: Txn(1, puts=(Put("term", {}),)), "take_term"),
         (lambda: Txn(1, deletes=(Delete("term"),)), "take_term"),
         (lambda: Txn(1, puts=(Put("a", {}),), deletes=(Delete("a"),)), "at most once"),
         (lambda: Txn(1, (Compare("a", 1), Compare("a", 2))), "at most once"),
-        (lambda: Txn(1, puts=(Put("", {}),)), "no key"),
-        (lambda: Txn(1, puts=(Put("a\0b", {}),)), "no key"),
-        (lambda: Txn(1, (Compare("\ud800", 0),)), "no key"),
-        (lambda: Txn(1, puts=(Put("ü" * 300, {}),)), "no key"),
+        (lambda: Txn(1, puts=(Put("", {}),)), "invalid key"),
+        (lambda: Txn(1, puts=(Put("a\0b", {}),)), "invalid key"),
+        (lambda: Txn(1, (Compare("\ud800", 0),)), "invalid key"),
+        (lambda: Txn(1, puts=(Put("ü" * 300, {}),)), "invalid key"),
         (lambda: Txn(1, puts=tuple(Put(f"{n}", {}) for n in range(ROWS_MAX + 1))), "rows in one"),
     ],
 )

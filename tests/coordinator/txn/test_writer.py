@@ -25,7 +25,7 @@ class Write:
     name: str
     relies: tuple[str, ...] = ()
 
-    def draft(self, core_state: CoreState) -> WriteSet:
+    def prepare(self, core_state: CoreState) -> WriteSet:
         value = {"name": self.name, "memory_bytes": core_state.cache.counter.events}
         more = {"paused": False, "draining": False, "joined_at": 0.0}
         return WriteSet(
@@ -35,13 +35,13 @@ class Write:
 
 @dataclass(frozen=True)
 class Refuse:
-    def draft(self, core_state: CoreState) -> Declined:
+    def prepare(self, core_state: CoreState) -> Declined:
         return NO
 
 
 @dataclass(frozen=True)
 class Pointless:
-    def draft(self, core_state: CoreState) -> None:
+    def prepare(self, core_state: CoreState) -> None:
         return None
 
 

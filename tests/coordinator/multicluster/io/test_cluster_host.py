@@ -145,7 +145,7 @@ async def test_a_node_goes_from_one_cluster_to_another_once_it_was_let_go() -> N
 
         status, said = await lab.post("/nodes", node="node4")
         assert (status, said["error"]["code"]) == (409, "node-taken")
-        assert "the cluster C2" in said["error"]["message"]
+        assert "cluster C2" in said["error"]["message"]
         again = await lab.form("c1", "node4")
         assert (again[0], again[1]["error"]["code"]) == (409, "cluster-exists")
 

@@ -133,7 +133,7 @@ async def test_a_prefix_belongs_to_the_lab_that_came_first(etcd: Etcd) -> None:
         await one.claim("demo", "c1", "a")
         await one.claim("demo", "c1", "a")
         await other.claim("demo", "c2", "b")
-        with pytest.raises(Refused, match=rf"{prefix}.*belongs to 'demo' and not to 'other'"):
+        with pytest.raises(Refused, match=rf"{prefix}.*belongs to 'demo', not to 'other'"):
             await other.claim("other", "c3", "c")
 
 
@@ -141,7 +141,7 @@ async def test_two_clusters_of_one_name_meet_at_their_coordinators(etcd: Etcd) -
     prefix = a_prefix()
     async with opened(etcd, prefix) as one, opened(etcd, prefix) as other:
         await one.claim("demo", "coordinator", "the first's state folder")
-        with pytest.raises(Refused, match=r"called 'coordinator'.*--leader-name.*--cluster-prefix"):
+        with pytest.raises(Refused, match=r"named 'coordinator'.*--leader-name.*--cluster-prefix"):
             await other.claim("demo", "coordinator", "the second's")
 
 
@@ -182,7 +182,7 @@ async def test_a_watch_from_before_what_was_compacted_is_refused(etcd: Etcd) -> 
             await store.transact(Txn(term, deletes=(Delete("vm/a"),)))
         now = await store.revision()
         await store.gateway.change("kv/compaction", {"revision": str(now)})
-        with pytest.raises(Compacted, match="read the range anew"):
+        with pytest.raises(Compacted, match="read the range again"):
             await anext(store.watch("", 1))
         await store.transact(Txn(term, puts=(Put("vm/b", {}),)))
         async with aclosing(store.watch("", now + 1)) as watch:
@@ -202,7 +202,7 @@ async def test_the_next_member_is_asked_when_one_is_not_there(etcd: Etcd) -> Non
 
 
 async def test_an_etcd_that_is_not_there_is_one_sentence() -> None:
-    with pytest.raises(StoreError, match=r"etcd does not answer: http://127\.93\.4\.9:9"):
+    with pytest.raises(StoreError, match=r"etcd is not responding: http://127\.93\.4\.9:9"):
         await EtcdStore.open(("http://127.93.4.9:9",), "x")
 
 
@@ -236,11 +236,11 @@ def http(status: str, body: str) -> bytes:
 @pytest.mark.parametrize(
     ("said", "words"),
     [
-        (b"", "did not answer"),
+        (b"", "did not respond"),
         (http("503 Busy", '{"error": "etcdserver: request timed out"}'), "did not confirm"),
         (http("503 Busy", '{"error": "etcdserver: leader changed"}'), "did not confirm"),
-        (http("200 OK", "<html>"), "not etcd's"),
-        (http("200 OK", "[1]"), "not etcd's"),
+        (http("200 OK", "<html>"), "not an etcd response"),
+        (http("200 OK", "[1]"), "not an etcd response"),
     ],
 )
 async def test_an_answer_that_leaves_it_open_is_indefinite(
@@ -275,7 +275,7 @@ async def test_what_etcd_refuses_was_certainly_not_done(etcd: Etcd) -> None:
 
 @pytest.mark.parametrize("url", ["127.0.0.1:2379", "ftp://a", "http://", "http://a/v3"])
 def test_what_is_no_endpoint_is_refused(url: str) -> None:
-    with pytest.raises(ValueError, match="no endpoint of etcd"):
+    with pytest.raises(ValueError, match="invalid etcd endpoint"):
         check_endpoint(url)
 
 
@@ -297,5 +297,5 @@ async def test_an_etcd_behind_https_is_believed_if_an_authority_vouches_for_it(
         monkeypatch.setenv("SSL_CERT_FILE", str(authority))
         assert await count() == 7
         monkeypatch.setenv("SSL_CERT_FILE", os.devnull)
-        with pytest.raises(StoreError, match="does not answer"):
+        with pytest.raises(StoreError, match="not responding"):
             await count()

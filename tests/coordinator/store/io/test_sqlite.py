@@ -91,7 +91,7 @@ async def test_only_its_owner_may_read_the_store(tmp_path: Path) -> None:
 
 async def test_a_second_coordinator_on_a_store_is_told_who_holds_it(tmp_path: Path) -> None:
     async with opened(tmp_path / "db") as store:
-        with pytest.raises(StoreTaken, match=rf"held by the coordinator with pid {os.getpid()}:"):
+        with pytest.raises(StoreTaken, match=rf"locked by the coordinator with pid {os.getpid()}:"):
             await SqliteStore.open(tmp_path / "db")
         assert await store.take_term(0, "c1") == 1
     async with opened(tmp_path / "db") as store:
@@ -103,10 +103,10 @@ async def test_a_second_coordinator_on_a_store_is_told_who_holds_it(tmp_path: Pa
     [
         (
             f"PRAGMA application_id = {APPLICATION_ID}; PRAGMA user_version = {SCHEMA + 1}",
-            f"has layout {SCHEMA + 1} and this version knows up to {SCHEMA}",
+            f"schema version {SCHEMA + 1}, but this version supports up to {SCHEMA}",
         ),
-        ("CREATE TABLE songs (name)", "database of another program"),
-        ("PRAGMA application_id = 7", "database of another program"),
+        ("CREATE TABLE songs (name)", "another program's database"),
+        ("PRAGMA application_id = 7", "another program's database"),
     ],
 )
 async def test_a_file_that_is_not_ours_is_refused_untouched(
@@ -126,7 +126,7 @@ async def test_what_is_no_database_is_refused_in_one_sentence(tmp_path: Path) ->
     (tmp_path / "letter").write_text("dear reader, " * 100)
     for path in (tmp_path / "letter", tmp_path, tmp_path / "letter" / "db"):
         with pytest.raises(
-            StoreError, match=r"the store .*(not a database|cannot be made or open)"
+            StoreError, match=r"the store .*(not a database|cannot be created or open)"
         ):
             await SqliteStore.open(path)
 
@@ -175,7 +175,7 @@ async def test_a_watch_from_before_the_forgotten_deletions_is_refused(tmp_path: 
         await store.transact(Txn(term, puts=(Put("vm/b", {}),)))
 
     async with opened(tmp_path / "db", tombstone_revisions=1) as store:
-        with pytest.raises(Compacted, match="up to revision 7 are forgotten"):
+        with pytest.raises(Compacted, match="up to revision 7 were compacted"):
             await anext(store.watch("", 7))
         async with aclosing(store.watch("", 8)) as watch:
             assert await anext(watch) == Row("vm/b", {}, 8)

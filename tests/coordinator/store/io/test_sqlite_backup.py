@@ -89,7 +89,7 @@ async def test_nothing_is_put_under_a_running_coordinator(tmp_path: Path) -> Non
     await made(tmp_path)
     backup(tmp_path, tmp_path / "kept")
     async with opened(tmp_path):
-        with pytest.raises(StoreTaken, match=r"held by the coordinator with pid .*stop that one"):
+        with pytest.raises(StoreTaken, match=r"locked by the coordinator with pid .*stop that one"):
             restore(tmp_path, tmp_path / "kept", force=True)
 
 
@@ -129,7 +129,7 @@ async def test_every_refusal_is_one_sentence_and_exit_code_1(
     state, none = ["--state-dir", str(tmp_path)], ["--state-dir", str(tmp_path / "none")]
     for args, words in (
         (["backup", *none, "--to", str(tmp_path / "x")], "there is no store"),
-        (["backup", *state, "--to", str(tmp_path / "letter")], "exists already"),
+        (["backup", *state, "--to", str(tmp_path / "letter")], "already exists"),
         (["restore", *state, "--from", str(tmp_path / "x")], "there is no backup"),
         (["restore", *state, "--from", str(tmp_path / "letter")], "not a database"),
     ):

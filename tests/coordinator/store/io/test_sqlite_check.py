@@ -109,7 +109,7 @@ async def test_a_store_of_a_newer_version_keeps_its_log(tmp_path: Path) -> None:
         )
         copy(tmp_path / "live", path)
     before = files(path)
-    with pytest.raises(StoreError, match=f"has layout {SCHEMA + 1}"):
+    with pytest.raises(StoreError, match=f"schema version {SCHEMA + 1}"):
         await SqliteStore.open(path)
     assert files(path) == before
 
