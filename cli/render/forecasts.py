@@ -53,7 +53,7 @@ def curve(points: list[Row]) -> Any:
         for point in points
     ]
     headings = (">interval", ">dirtied", ">range", ">rate")
-    return table("Memory dirtied by the guest (each page counted once)", headings, rows)
+    return table("Dirtied memory (each page counted once)", headings, rows)
 
 
 def policies(rows: list[Row]) -> Any:

@@ -21,7 +21,7 @@ def test_without_an_api_it_is_exit_code_3() -> None:
     said = call(url, "status")
 
     assert said.code == NO_API
-    assert said.err == f"hvlab: no API answers at {url}: Connection refused\n"
+    assert said.err == f"hvlab: cannot reach the API at {url}: Connection refused\n"
 
 
 def test_of_several_coordinators_one_that_answers_is_asked(api: FakeApi) -> None:
@@ -54,7 +54,7 @@ def test_a_password_in_the_url_is_for_the_server_and_for_nobody_else() -> None:
 
     said = call(url, "vm", "list")
 
-    assert said.err == f"hvlab: no API answers at {host}: Connection refused\n"
+    assert said.err == f"hvlab: cannot reach the API at {host}: Connection refused\n"
 
 
 def test_another_server_is_not_taken_for_the_api(api: FakeApi) -> None:
@@ -69,7 +69,7 @@ def test_a_lost_answer_is_inconclusive_and_not_asked_again(api: FakeApi) -> None
     said = call(api.url, "vm", "create", "a", "--memory", "1MiB", patience_s=5.0)
 
     assert said.code == INCONCLUSIVE
-    assert "may have been done" in said.err
+    assert "may have happened" in said.err
     assert len(api.asked) == 1
 
 

@@ -21,8 +21,8 @@ def test_a_cluster_is_created_of_the_nodes_that_are_named(api: FakeApi) -> None:
 
     said = call(api.url, "cluster", "create", "C2", "node3")
 
-    assert (said.code, said.out) == (DONE, "The cluster C2 is formed of node3.\n")
-    assert "Never validated before they were taken in: node3" in said.err
+    assert (said.code, said.out) == (DONE, "Created cluster C2 with node3.\n")
+    assert "Joined without validation: node3" in said.err
     assert api.bodies("POST /clusters") == [{"name": "C2", "nodes": ["node3"]}]
 
 
@@ -58,7 +58,7 @@ def test_a_cluster_is_removed_for_whoever_confirms(api: FakeApi) -> None:
     assert api.asked == []
 
     said = call(api.url, "cluster", "remove", "C2", types="C2")
-    assert said.out == "The cluster C2 is gone; free are node3.\n"
+    assert said.out == "Removed cluster C2. Free nodes: node3.\n"
 
 
 def test_what_keeps_a_cluster_is_let_go_first_but_never_its_groups(api: FakeApi) -> None:

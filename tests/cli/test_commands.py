@@ -57,8 +57,11 @@ def test_a_refusal_as_data_is_on_stdout(api: FakeApi) -> None:
 @pytest.mark.parametrize(
     ("words", "says"),
     [
-        (["vm", "create", "a", "--memory", "much"], "'much' is no size"),
-        (["vm", "create", "a", "--memory", "1GiB", "--workload", "chess"], "no workload 'chess'"),
+        (["vm", "create", "a", "--memory", "much"], "invalid size 'much'"),
+        (
+            ["vm", "create", "a", "--memory", "1GiB", "--workload", "chess"],
+            "unknown workload 'chess'",
+        ),
         (["vm", "create", "a"], "Missing option '--memory'"),
         (["vm", "create", "a", "--memory", "1GiB", "--fill", "air"], "'air' is not one of"),
         (["fly"], "No such command 'fly'"),
@@ -199,7 +202,7 @@ def test_migrate_is_followed_to_its_end_and_prints_the_record(api: FakeApi) -> N
 
     assert said.code == DONE
     assert "byte-identical" in said.out
-    assert "sql01 node1 -> node2: S5 round 0, all pages" in said.err
+    assert "sql01 node1 -> node2: copying memory, round 0" in said.err
     body = {"to": "node2", "policy": "2008r2", "verify": "full"}
     assert api.bodies("POST /vms/sql01/migrate") == [body]
 
@@ -296,7 +299,7 @@ def test_drain_waits_until_the_node_is_empty(api: FakeApi) -> None:
     said = call(api.url, "drain", "node1")
 
     assert said.code == DONE
-    assert said.out.startswith("node1 is drained: 1 VMs moved away.")
+    assert said.out.startswith("node1 is drained: 1 VM moved.")
     assert api.bodies("POST /nodes/node1/pause") == [{"drain": True}]
     assert "sql01 node1 -> node2: completed" in said.err
 

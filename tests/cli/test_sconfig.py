@@ -63,7 +63,7 @@ def test_a_way_of_management_is_turned_on_in_the_menu_below(
     said = typed(api, monkeypatch, "4\n2\ny\n4\n5\n15\n")
 
     assert api.bodies(f"PATCH {WHERE}") == [{"remote_management": {"PowerShell": True}}]
-    assert "PowerShell is on now.\n" in said.out
+    assert "PowerShell is now on.\n" in said.out
     assert "heartbeats      UDP 3343" in said.out
 
 
@@ -102,7 +102,7 @@ def test_what_is_no_entry_is_told(api: FakeApi, monkeypatch: pytest.MonkeyPatch)
 
     said = typed(api, monkeypatch, "\n".join(wrong))
 
-    assert said.out.count("is no entry: choose 1 to 15.") == len(wrong)
+    assert said.out.count(": choose 1 to 15.") == len(wrong)
     assert said.code == OFF
 
 

@@ -26,7 +26,7 @@ def test_names_are_separated_by_commas_and_a_list_may_be_empty() -> None:
 
 @pytest.mark.parametrize("word", ["SameSubnetDelay", "=5", ""])
 def test_what_sets_nothing_is_refused(word: str) -> None:
-    with pytest.raises(BadWords, match="write NAME=VALUE"):
+    with pytest.raises(BadWords, match="expected NAME=VALUE"):
         settings(["A=1", word])
 
 

@@ -24,5 +24,5 @@ def test_a_time_of_the_calendar_has_its_zone_or_the_local_one() -> None:
 
 @pytest.mark.parametrize("text", ["", "yesterday", "10", "-5m", "10 m", "2026-13-01", "١m"])
 def test_other_words_are_no_time(text: str) -> None:
-    with pytest.raises(BadWords, match="is no time"):
+    with pytest.raises(BadWords, match="invalid time"):
         moment(text, NOW)

@@ -37,7 +37,7 @@ def test_a_marker_that_is_off_is_refused_before_anything_starts(tmp_path: Path) 
     )
 
     assert "3 errors" in run.stdout
-    assert "the marker hvlab wants names" in run.stdout
+    assert "marker takes only keyword arguments" in run.stdout
     assert "unexpected keyword argument 'hosts'" in run.stdout
-    assert "a topology says how many nodes there are" in run.stdout
+    assert "either nodes or topology" in run.stdout
     assert not home.exists()

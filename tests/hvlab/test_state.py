@@ -15,7 +15,7 @@ VM = {
 
 def test_what_was_seen_is_told_in_one_line_with_its_reasons() -> None:
     assert str(cluster_state(STATUS, [VM])) == (
-        "nobody leads, no quorum; nodes: node1 Down; VMs: sql01 Pending on node1 (nobody has room)"
+        "no leader, no quorum; nodes: node1 Down; VMs: sql01 Pending on node1 (nobody has room)"
     )
 
 

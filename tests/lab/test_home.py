@@ -112,7 +112,7 @@ def test_the_public_record_has_the_fields_of_the_contract(home: Home) -> None:
 def test_a_name_that_runs_is_refused_in_one_sentence(home: Home) -> None:
     put(home, "demo")
     with (
-        pytest.raises(LabRunning, match="'demo' is already running: end it with hvlab down"),
+        pytest.raises(LabRunning, match="'demo' is already running: stop it with hvlab down"),
         home.starting("demo"),
     ):
         pytest.fail("two labs of one name")
@@ -152,7 +152,7 @@ def test_a_failed_start_leaves_only_its_logs(home: Home) -> None:
 
 
 def test_without_a_name_the_only_running_lab_is_meant(home: Home) -> None:
-    with pytest.raises(NoSuchLab, match="no lab runs: start one with hvlab up"):
+    with pytest.raises(NoSuchLab, match="no lab is running: start one with hvlab up"):
         home.lab()
     put(home, "stale", running=False)
     demo = put(home, "demo")
@@ -175,7 +175,7 @@ def test_a_record_that_cannot_be_read_says_so_and_hides_no_other_lab(home: Home)
     demo, broken = put(home, "demo"), put(home, "broken")
     for text in ("{", "[]", "{}", '{"format": 99}', '{"format": 1, "nodes": [{}]}'):
         (broken.state_dir / "lab.json").write_text(text)
-        with pytest.raises(LabError, match="end its processes by hand, then remove"):
+        with pytest.raises(LabError, match="stop the lab's processes manually, then remove"):
             home.lab("broken")
         assert home.labs() == (demo,)
 
@@ -183,7 +183,7 @@ def test_a_record_that_cannot_be_read_says_so_and_hides_no_other_lab(home: Home)
 def test_a_home_that_cannot_be_made_is_one_sentence(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     with (
-        pytest.raises(LabError, match="set HVLAB_HOME to a folder you can write"),
+        pytest.raises(LabError, match="set HVLAB_HOME to a writable folder"),
         Home(tmp_path / "file" / "home").starting("demo"),
     ):
         pytest.fail("a folder inside a file")

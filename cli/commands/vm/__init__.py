@@ -107,8 +107,8 @@ def create(
     workload: Annotated[
         str,
         typer.Option(
-            help="Guest workload, as NAME:rate=RATE,set=SIZE, such as "
-            "hotspot:rate=50MB/s,set=64MiB."
+            help="Guest workload, such as hotspot:rate=50MB/s,set=64MiB. "
+            f"Kinds: {', '.join(WORKLOADS)}."
         ),
     ] = "idle",
     fill: Annotated[Fill, typer.Option(help="Initial contents of the VM's memory.")] = Fill.RANDOM,

@@ -34,7 +34,7 @@ def test_show_lists_every_property_with_its_range(api: FakeApi) -> None:
     said = call(api.url, "cluster", "show")
 
     assert said.code == DONE
-    assert all(words in said.out for words in ("Cluster demo", "250-2000 ms", "3-120", "read only"))
+    assert all(words in said.out for words in ("Cluster demo", "250-2000 ms", "3-120", "read-only"))
 
 
 def test_show_as_data_has_the_values_by_name(api: FakeApi) -> None:
@@ -60,7 +60,7 @@ def test_get_of_an_unknown_name_is_off(api: FakeApi) -> None:
 
     said = call(api.url, "cluster", "get", "Delay")
 
-    assert (said.code, "there is no property 'Delay'" in said.err) == (OFF, True)
+    assert (said.code, "unknown property 'Delay'" in said.err) == (OFF, True)
 
 
 def test_set_asks_for_all_at_once(api: FakeApi) -> None:
@@ -78,8 +78,8 @@ def test_set_asks_for_all_at_once(api: FakeApi) -> None:
 @pytest.mark.parametrize(
     ("words", "says"),
     [
-        (["SameSubnetDelay"], "'SameSubnetDelay' sets nothing: write NAME=VALUE"),
-        (["=5"], "sets nothing"),
+        (["SameSubnetDelay"], "invalid setting 'SameSubnetDelay': expected NAME=VALUE"),
+        (["=5"], "invalid setting"),
         (["A=1", "A=2"], "A is set twice"),
         ([], "Missing argument 'NAME=VALUE...'"),
     ],

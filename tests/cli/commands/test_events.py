@@ -106,9 +106,12 @@ def test_what_is_followed_is_filtered_alike(api: FakeApi) -> None:
 @pytest.mark.parametrize(
     ("words", "says"),
     [
-        (["--since", "yesterday"], "'yesterday' is no time: write 30s, 10m, 2h or 1d"),
-        (["--until", "25:00"], "is no time"),
-        (["--level", "loud"], "'loud' is no level: it is one of info, warning"),
+        (
+            ["--since", "yesterday"],
+            "invalid time 'yesterday': expected an age such as 30s, 10m, 2h or 1d",
+        ),
+        (["--until", "25:00"], "invalid time"),
+        (["--level", "loud"], "invalid level 'loud': expected one of info, warning"),
         (["--id", "quorum"], "Invalid value for '--id'"),
     ],
 )

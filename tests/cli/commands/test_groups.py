@@ -75,7 +75,10 @@ def test_a_move_that_ends_failed_is_exit_code_1(api: FakeApi) -> None:
 
     said = call(api.url, "group", "move", "sql01")
 
-    assert (said.code, "sql01 is Failed, not Online (No memory)" in said.err) == (FAILED, True)
+    assert (said.code, "sql01 is Failed instead of Online (No memory)" in said.err) == (
+        FAILED,
+        True,
+    )
 
 
 @pytest.mark.parametrize(

@@ -40,9 +40,9 @@ def test_only_what_is_said_is_asked_for(
     [
         (["--streams", "17"], "--streams"),
         (["--compress", "gzip"], "--compress"),
-        (["--rate", "fast"], "write it like 50MB/s"),
-        (["--delta", "much"], "write it like 1GiB"),
-        (["--downtime", "20"], "write it like 20ms"),
+        (["--rate", "fast"], "such as 50MB/s"),
+        (["--delta", "much"], "such as 1GiB"),
+        (["--downtime", "20"], "such as 20ms"),
         (["--priority", "highest"], "--priority"),
     ],
 )
@@ -56,7 +56,7 @@ def test_words_that_are_off_ask_nothing(api: FakeApi, words: list[str], says: st
 def test_one_that_waits_says_for_what() -> None:
     waits = {"state": "Queued", "live": None, "outcome": None, "reason": "Node b is busy: wait."}
 
-    assert sentence(waits) == "waits: Node b is busy: wait"
+    assert sentence(waits) == "queued: Node b is busy: wait"
 
 
 @pytest.mark.parametrize(("word", "rate"), [("118MB/s", 118_000_000), ("0", 0)])
@@ -83,3 +83,22 @@ def test_a_network_is_limited(api: FakeApi) -> None:
 
     assert (said.code, "at most 10MB/s" in said.out) == (DONE, True)
     assert api.bodies("PATCH /networks/csv") == [{"migration_rate": 10**7}]
+
+
+@pytest.mark.parametrize(
+    ("flags", "field", "value"),
+    [
+        (["--reuse"], "kept", True),
+        (["--kept"], "kept", True),
+        (["--no-reuse"], "kept", False),
+        (["--no-kept"], "kept", False),
+        (["--clear-dirty", "sent"], "marking", "sent"),
+        (["--marking", "sent"], "marking", "sent"),
+    ],
+)
+def test_both_spellings_of_a_flag_set_the_same_field(api, flags, field, value):
+    api.say("POST /vms/sql01/migrate", (409, {"error": {"code": "node-busy", "message": "Busy."}}))
+
+    call(api.url, "migrate", "sql01", *flags)
+
+    assert api.bodies("POST /vms/sql01/migrate")[0][field] == value

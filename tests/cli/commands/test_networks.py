@@ -47,10 +47,10 @@ def test_set_changes_what_is_said_and_nothing_else(
 @pytest.mark.parametrize(
     ("words", "says"),
     [
-        (["csv"], "say --role, --metric, --auto-metric or --rate"),
-        (["csv", "--role", "2"], "a network has no role 2: it is 0"),
+        (["csv"], "pass --role, --metric, --auto-metric or --rate"),
+        (["csv", "--role", "2"], "invalid role 2: expected 0"),
         (["csv", "--role", "cluster"], "Invalid value for '--role'"),
-        (["csv", "--metric", "5", "--auto-metric"], "exclude each other"),
+        (["csv", "--metric", "5", "--auto-metric"], "mutually exclusive"),
     ],
 )
 def test_words_that_are_off_ask_nothing(api: FakeApi, words: list[str], says: str) -> None:
@@ -65,8 +65,8 @@ def test_order_without_names_shows_it_with_its_warning(api: FakeApi) -> None:
 
     said = call(api.url, "network", "order")
 
-    assert "tries, by the default rule: migration, csv." in said.out
-    assert "never uses: management." in said.out
+    assert "(default order): migration, csv." in said.out
+    assert "Excluded: management." in said.out
     assert "Warning: Live migration and CSV share network csv." in said.out
 
 

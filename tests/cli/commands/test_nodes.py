@@ -42,7 +42,7 @@ def test_show_tells_what_of_the_free_memory_are_kept_images(api: FakeApi) -> Non
 
     said = call(api.url, "node", "show", "node1")
 
-    assert "2,048 MiB, 1,024 MiB of it kept images" in said.out
+    assert "2,048 MiB, including 1,024 MiB of cached" in said.out
 
 
 @pytest.mark.parametrize(
@@ -108,8 +108,8 @@ def test_evict_is_done_for_whoever_confirms(
 @pytest.mark.parametrize(
     ("words", "types", "says"),
     [
-        ([], None, "Say --yes if that is meant"),
-        (["--json"], "node3", "Say --yes if that is meant"),
+        ([], None, "Pass --yes to confirm"),
+        (["--json"], "node3", "Pass --yes to confirm"),
         ([], "y", "nothing was done"),
         ([], "node1", "nothing was done"),
     ],

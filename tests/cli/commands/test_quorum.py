@@ -58,12 +58,15 @@ def test_set_names_the_mode_and_the_kind_of_witness_that_it_needs(
 @pytest.mark.parametrize(
     ("words", "says"),
     [
-        (["NodeAndDiskMajority"], "NodeAndDiskMajority needs a witness: say --witness PATH"),
-        (["NodeAndFileShareMajority"], "needs a witness: say --witness PATH, a share's folder"),
+        (["NodeAndDiskMajority"], "NodeAndDiskMajority needs a witness: pass --witness PATH"),
+        (
+            ["NodeAndFileShareMajority"],
+            "needs a witness: pass --witness PATH, the folder of a file share",
+        ),
         (["DiskOnly"], "DiskOnly needs a witness"),
         (["DiskOnly", "--witness", ""], "DiskOnly needs a witness"),
-        (["NodeMajority", "--witness", "/srv/w"], "NodeMajority has no witness: leave it out"),
-        (["NodeMajority", "--witness-name", "w"], "NodeMajority has no witness: leave it out"),
+        (["NodeMajority", "--witness", "/srv/w"], "NodeMajority takes no witness: omit"),
+        (["NodeMajority", "--witness-name", "w"], "NodeMajority takes no witness: omit"),
         (["Majority"], "'Majority' is not one of"),
         ([], "Missing argument 'MODE'"),
     ],
@@ -124,11 +127,11 @@ def test_force_asks_a_person_for_the_oath(api: FakeApi) -> None:
 @pytest.mark.parametrize(
     ("words", "types", "says"),
     [
-        ([], None, f'say --confirm "{OATH}" if it is true'),
-        ([], "yes", "nothing was done: the oath is"),
-        (["--oath", "I think so"], OATH, "nothing was done: the oath is"),
-        (["--confirm", "yes"], OATH, "nothing was done: the oath is"),
-        (["--oath", ""], OATH, "nothing was done: the oath is"),
+        ([], None, f'pass --confirm "{OATH}" if that is true'),
+        ([], "yes", "nothing was done: expected the confirmation"),
+        (["--oath", "I think so"], OATH, "nothing was done: expected the confirmation"),
+        (["--confirm", "yes"], OATH, "nothing was done: expected the confirmation"),
+        (["--oath", ""], OATH, "nothing was done: expected the confirmation"),
     ],
 )
 def test_without_the_oath_nothing_is_forced(

@@ -40,7 +40,7 @@ def test_a_vm_that_was_not_saved_runs_on_and_the_command_fails(api: FakeApi) -> 
 
     said = call(api.url, "vm", "save", "sql01")
 
-    assert (said.code, "runs on" in said.err) == (FAILED, True)
+    assert (said.code, "still running" in said.err) == (FAILED, True)
 
 
 def test_an_export_tells_how_far_it_is_and_how_it_ended(api: FakeApi) -> None:
@@ -49,7 +49,7 @@ def test_an_export_tells_how_far_it_is_and_how_it_ended(api: FakeApi) -> None:
 
     said = call(api.url, "vm", "export", "sql01", "/srv")
 
-    assert (said.code, said.out) == (DONE, "sql01 was exported to /srv, in 1.5 s.\n")
+    assert (said.code, said.out) == (DONE, "sql01 was exported to /srv in 1.5 s.\n")
     assert "25 %" in said.err
     assert api.bodies("POST /vms/sql01/export") == [{"folder": "/srv"}]
 
@@ -73,9 +73,9 @@ def test_an_import_says_what_the_folder_says(api: FakeApi, tmp_path: Path) -> No
 @pytest.mark.parametrize(
     ("words", "says"),
     [
-        (("export", "sql01", "backup"), "is no whole path"),
-        (("import", "/srv/../etc"), "is no whole path"),
-        (("import", "/nowhere/sql01"), "no folder of an exported VM"),
+        (("export", "sql01", "backup"), "expected an absolute path"),
+        (("import", "/srv/../etc"), "expected an absolute path"),
+        (("import", "/nowhere/sql01"), "not an exported VM"),
     ],
 )
 def test_a_folder_that_cannot_be_meant_is_refused(

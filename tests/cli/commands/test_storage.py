@@ -121,10 +121,16 @@ def test_what_the_cluster_refuses_is_said_in_its_words(api: FakeApi) -> None:
 @pytest.mark.parametrize(
     ("words", "says"),
     [
-        (["csv", "redirect", "Volume1", "maybe"], "neither on nor off"),
+        (["csv", "redirect", "Volume1", "maybe"], "expected on or off"),
         (["csv", "move"], "Missing argument"),
-        (["vm", "create", "x", "--memory", "1MiB", "--local", "--disk", "1GiB"], "--local keeps"),
-        (["vm", "create", "x", "--memory", "1MiB", "--local", "--volume", "V"], "--local keeps"),
+        (
+            ["vm", "create", "x", "--memory", "1MiB", "--local", "--disk", "1GiB"],
+            "--local cannot be combined",
+        ),
+        (
+            ["vm", "create", "x", "--memory", "1MiB", "--local", "--volume", "V"],
+            "--local cannot be combined",
+        ),
     ],
 )
 def test_words_that_are_off_ask_nothing(api: FakeApi, words: list[str], says: str) -> None:
@@ -148,9 +154,9 @@ def test_a_disk_is_forced_for_whoever_swears(api: FakeApi, words: list[str]) -> 
 @pytest.mark.parametrize(
     ("words", "types", "says"),
     [
-        ([], None, f'say --confirm "{DISK_OATH}" if it is true'),
-        ([], "yes", "nothing was done: the oath is"),
-        (["--oath", "no other node runs"], None, "nothing was done: the oath is"),
+        ([], None, f'pass --confirm "{DISK_OATH}" if that is true'),
+        ([], "yes", "nothing was done: expected the confirmation"),
+        (["--oath", "no other node runs"], None, "nothing was done: expected the confirmation"),
     ],
 )
 def test_without_its_own_oath_no_disk_is_forced(
@@ -168,7 +174,7 @@ def test_the_volume_of_a_vm_is_in_what_its_creation_says(api: FakeApi) -> None:
 
     said = call(api.url, "vm", "create", "x", "--memory", "1MiB")
 
-    assert said.out.strip() == "x was created: Online on node1, its files on V2."
+    assert said.out.strip() == "x was created: Online on node1, with its files on V2."
     assert "volume" not in api.bodies("POST /vms")[0]
     call(api.url, "vm", "create", "x", "--memory", "1MiB", "--local")
     assert api.bodies("POST /vms")[1]["local"] is True
@@ -214,7 +220,7 @@ def test_ctrl_c_that_is_too_late_for_a_move_of_storage_shows_how_it_ended() -> N
         said = call(api.url, "vm", "move-storage", "sql01", "--to", "Volume2")
 
     assert (said.code, "It is decided." in said.err) == (DONE, True)
-    assert "are on Volume2 now" in said.out
+    assert "Moved the files of sql01 to Volume2" in said.out
 
 
 class Waiting:

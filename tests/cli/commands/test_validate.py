@@ -42,7 +42,7 @@ def test_it_tells_what_it_does_and_what_wants_a_look(validated: FakeApi, tmp_pat
     assert said.code == DONE
     assert said.err.splitlines() == ["Nodes try every way."]
     for words in (
-        "node1, node2, 1 tests in 2.5 s",
+        "node1, node2, 1 test in 2.5 s",
         "Warning: Validate IP Configuration: Node node1 has one adapter only.",
         "ClusterConditionallyApproved: Look at the warnings first.",
     ):
@@ -81,5 +81,5 @@ def test_a_refusal_and_a_file_that_cannot_be_written_are_one_sentence(validated:
     validated.say("POST /validations", (422, error("unknown-test", "There is no test 'x'.")))
     unknown = call(validated.url, "validate", "--include", "x")
 
-    assert (nowhere.code, "/no/such/folder/x.html cannot be written" in nowhere.err) == (OFF, True)
+    assert (nowhere.code, "cannot write /no/such/folder/x.html" in nowhere.err) == (OFF, True)
     assert (unknown.code, unknown.err) == (OFF, "hvlab: There is no test 'x'.\n")

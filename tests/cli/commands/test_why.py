@@ -67,7 +67,7 @@ def test_people_see_shares_times_and_evidence_and_small_causes_together(api: Fak
         "It took 10.0 s.",
         " 90 %     9.0 s  The guest went on writing.",
         "  9 %    900 ms  node2 made room.",
-        "         100 ms  went by with what took less than 1 % each.",
+        "         100 ms  Other causes, each below 1 %.",
         "  What else used the wire nobody recorded.",
     ]
 

@@ -81,7 +81,7 @@ def test_nodes_that_nobody_has_validated_are_taken_with_a_warning(cluster: FakeA
 
     said = ps(cluster, "New-Cluster C1")
 
-    assert (said.code, "WARNING: Never validated" in said.out + said.err) == (DONE, True)
+    assert (said.code, "WARNING: Joined without validation" in said.out + said.err) == (DONE, True)
 
 
 def test_nodes_whose_validation_has_failed_are_taken_by_force_alone(cluster: FakeApi) -> None:

@@ -54,17 +54,17 @@ def test_an_estimate_shows_the_curve_and_each_policy_with_its_bounds(api: FakeAp
     assert said.code == DONE
     for words in (
         "sql01 from node1 to node2",
-        "110 MiB/s (100 MiB/s to 120 MiB/s), from the last 2 migrations",
+        "115 MB/s (105 MB/s to 126 MB/s), based on the last 2 migrations",
         "Zero pages: 25 %.",
-        "50 % of the bytes are left",
-        "40 MiB/s",
+        "Compressed size: 50 %",
+        "41.9 MB/s",
         "(3 to 5)",
         "(2.2 s to 3.0 s)",
         "(20.0 ms to 110 ms)",
         "2008r2: What is left is small enough.",
     ):
         assert words in said.out, words
-    assert "Watching what sql01 writes." in said.err
+    assert "Sampling the memory writes of sql01." in said.err
     assert api.bodies(WHERE) == [{"to": "node2"}]
 
 
@@ -134,7 +134,7 @@ def test_the_estimate_of_a_drain_moves_nothing(api: FakeApi) -> None:
     said = call(api.url, "drain", "node1", "--estimate")
 
     assert said.code == DONE
-    for words in ("Draining node1, one at once", "web01 stays: It is local.", "All of it: 2.5 s"):
+    for words in ("Draining node1, 1 VM at a time", "web01 stays: It is local.", "Total: 2.5 s"):
         assert words in said.out
     assert [asked for asked, _ in api.asked] == ["POST /nodes/node1/estimate"]
 
@@ -154,9 +154,9 @@ def test_a_drain_is_foretold_and_scored(api: FakeApi) -> None:
     said = call(api.url, "drain", "node1")
 
     assert said.code == DONE
-    assert "All of it: 2.5 s" in said.err
-    assert "Foretold 2.5 s, took " in said.out
-    assert "outside 2.2 s to 3.0 s" in said.out
+    assert "Total: 2.5 s" in said.err
+    assert "Predicted 2.5 s, took " in said.out
+    assert "outside the range of 2.2 s to 3.0 s" in said.out
 
 
 def test_a_drain_that_cannot_be_foretold_is_done_all_the_same(api: FakeApi) -> None:
@@ -176,11 +176,11 @@ def test_the_record_of_a_migration_says_what_was_foretold(api: FakeApi) -> None:
         **RECORD,
         "ended_at": 5.0,
         "predicted": predicted,
-        "explained": {"sentence": "As foretold."},
+        "explained": {"sentence": "As predicted."},
     }
     api.say("POST /vms/sql01/migrate", (202, {"attempt": 7}))
     api.say("GET /attempts/7", (200, record))
 
     said = call(api.url, "migrate", "sql01")
 
-    assert "Foretold: 1.5 s, 256 MiB in 4 rounds, blackout 50.0 ms. As foretold." in said.out
+    assert "Predicted: 1.5 s, 256 MiB in 4 rounds, blackout 50.0 ms. As predicted." in said.out

@@ -71,8 +71,11 @@ def test_the_rate_is_that_of_the_rounds_once_there_are_any() -> None:
 
 
 def test_a_sentence_names_step_round_bytes_and_rate() -> None:
-    assert sentence(attempt(live=live("S6", 512, 3))) == "S6 round 3, 2 MiB, 4 MiB/s"
-    assert sentence(attempt(live=live("S3"))) == "S3 reserving memory"
+    assert (
+        sentence(attempt(live=live("S6", 512, 3)))
+        == "copying dirty pages, round 3, 2 MiB, 4.19 MB/s"
+    )
+    assert sentence(attempt(live=live("S3"))) == "reserving memory on the target"
     assert sentence(attempt()) == "waiting"
 
 
@@ -84,7 +87,7 @@ def test_on_a_pipe_each_move_is_one_line() -> None:
         bars.update([attempt(outcome="completed", ended_at=1.0)])
 
     assert out.getvalue().splitlines() == [
-        "sql01 node1 -> node2: S4 connecting",
+        "sql01 node1 -> node2: connecting to the target",
         "sql01 node1 -> node2: completed",
     ]
 

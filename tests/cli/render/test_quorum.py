@@ -47,13 +47,13 @@ def test_the_bar_has_a_sign_for_each_vote_and_a_line_behind_those_that_are_neede
 def test_a_lost_quorum_a_forced_one_and_a_pending_change_are_said_aloud() -> None:
     assert "NO QUORUM, 1 of 4 votes" in printed(ballot.quorum(quorum(has_quorum=False, present=1)))
     assert "FORCED" in printed(ballot.quorum(quorum(forced=True)))
-    assert "does not hold yet" in printed(ballot.quorum(quorum(pending=True)))
+    assert "not yet committed" in printed(ballot.quorum(quorum(pending=True)))
 
 
 def test_a_node_that_is_heard_but_in_no_view_is_not_called_down() -> None:
     text = printed(ballot.quorum(quorum(nodes=[voter("node1", state="Down")])))
 
-    assert line(text, "node1") == ["node1", "node", "heard", "1", "yes"]
+    assert line(text, "node1") == ["node1", "node", "reachable", "1", "yes"]
 
 
 def test_a_node_without_weight_is_shown_to_have_none() -> None:
@@ -67,4 +67,4 @@ def test_every_state_of_a_witness_is_said_in_words() -> None:
 
 
 def test_before_there_is_a_cluster_nobody_votes() -> None:
-    assert "nobody votes" in printed(ballot.quorum({"mode": None}))
+    assert "no votes" in printed(ballot.quorum({"mode": None}))

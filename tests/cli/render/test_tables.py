@@ -45,7 +45,7 @@ def printed(parts: Renderables) -> str:
 def test_a_blackout_whose_source_was_lost_is_told_as_far_as_it_is_known() -> None:
     half = {"blackout": {"resume": 0.004}, "blackout_s": None}
 
-    assert tables.blackout(half) == "Blackout: not known as a whole; of it resume 4.0 ms"
+    assert tables.blackout(half) == "Blackout: total unknown; measured parts: resume 4.0 ms"
 
 
 def test_a_record_tells_rounds_blackout_throughput_and_verdict() -> None:
@@ -53,9 +53,9 @@ def test_a_record_tells_rounds_blackout_throughput_and_verdict() -> None:
 
     assert "Migration 3 of sql01 from node1 to node2: completed in 1,250 ms (The rest fits" in text
     rounds = next(line.split() for line in text.splitlines() if "262,144" in line)
-    assert rounds == ["0", "262,144", "1,024", "1,020.0", "800.0", "1,280", "16,384", "80"]
+    assert rounds == ["0", "262,144", "1,024", "1,020.0", "800.0", "1,342", "16,384", "84"]
     assert "Blackout: 15.0 ms = pause 1.0 ms + last pages 10.5 ms + commit 3.5 ms" in text
-    assert "1,280 MiB/s of guest memory, 1,020 MiB on network migration" in text
+    assert "1,342 MB/s of guest memory, 1,020 MiB sent on network migration" in text
     assert "byte-identical" in text
 
 
@@ -65,13 +65,13 @@ def test_a_failed_attempt_says_that_the_guest_was_not_stopped() -> None:
     text = printed(tables.record(failed))
 
     assert "failed in 1,250 ms (node2 is gone)." in text
-    assert "Blackout: none, the guest was not stopped." in text
+    assert "Blackout: none, the guest was not paused." in text
     assert "Throughput" not in text
 
 
 def test_memory_that_differs_is_never_called_verified() -> None:
-    assert "NOT verified" in printed(tables.record({**RECORD, "verified": False}))
-    assert "Not verified: ask" in printed(tables.record({**RECORD, "verified": None}))
+    assert "Verification FAILED" in printed(tables.record({**RECORD, "verified": False}))
+    assert "Not verified: use" in printed(tables.record({**RECORD, "verified": None}))
 
 
 def test_a_cluster_without_quorum_says_so() -> None:
@@ -115,13 +115,13 @@ def test_status_tells_the_witness_who_forced_who_stands_by_and_what_waits() -> N
 
     assert "Witness W: Held by node1" in text
     assert "Quorum is FORCED" in text
-    assert "No coordinator leads here; the newest term is 4; c2, c3 stand by" in text
-    assert "Failover waits, and guests run on where they may: There is no quorum" in text
-    assert "sql01 waits: no node has the memory." in text
+    assert "No coordinator is the leader; the latest term is 4; standby: c2, c3" in text
+    assert "and guests keep running where they can: There is no quorum" in text
+    assert "sql01 is waiting: no node has the memory." in text
 
 
 def test_before_a_cluster_is_formed_the_free_nodes_are_named() -> None:
-    assert "in none: node1, node2" in printed(
+    assert "Available nodes: node1, node2" in printed(
         tables.status({"cluster": None, "available": ["node1", "node2"]})
     )
 

@@ -52,7 +52,7 @@ async def test_where_nobody_listens_nothing_was_done() -> None:
     with serving(FakeApi()) as fake:
         pass
 
-    with pytest.raises(Unreachable, match="no API answers") as unheard:
+    with pytest.raises(Unreachable, match="cannot reach the API") as unheard:
         await Api([fake.url], patience_s=0).post("/vms", {})
 
     assert unheard.value.definite

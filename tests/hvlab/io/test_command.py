@@ -60,7 +60,7 @@ def test_a_program_that_dies_is_told_by_its_last_line_and_another_takes_its_plac
     with batch(DYING) as command:
         first = command.ask("status")
 
-        with pytest.raises(Inconclusive, match="without an answer: Error: so"):
+        with pytest.raises(Inconclusive, match="without a reply: Error: so"):
             command.ask("status")
 
         assert command.ask("status") != first

@@ -94,4 +94,4 @@ def test_a_byte_that_the_guest_has_not_heard_is_trouble() -> None:
     close(clients)
     thread.join()
     assert len(seen.troubles) == 1
-    assert "was right" in seen.troubles[0]
+    assert ", expected " in seen.troubles[0]

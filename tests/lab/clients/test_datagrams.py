@@ -29,6 +29,6 @@ def test_an_answer_to_what_was_never_sent_is_trouble() -> None:
     client.ask(1.0)
     theirs.send(b"1 datagram 2 of this client")
     assert not client.hear(1.1)
-    assert "answers nothing" in client.trouble
+    assert "matches no request" in client.trouble
     ours.close()
     theirs.close()

@@ -34,5 +34,5 @@ def test_each_line_is_answered_by_one_until_one_cannot_be_read(tmp_path: Path) -
     assert (no_lab["exit"], no_lab["answer"]["error"]["code"]) == (NO_API, "no-such-lab")
     assert topologies["exit"] == 0
     assert "two-nodes" in [row["name"] for row in topologies["answer"]]
-    assert "cannot read" in last["error"]["message"]
+    assert "cannot parse" in last["error"]["message"]
     assert run.returncode == OFF

@@ -44,15 +44,15 @@ def test_the_exit_code_is_the_verdict(
 def test_what_is_broken_is_told_with_the_lines_that_contradict_each_other(tmp_path: Path) -> None:
     told = called("check", written(tmp_path, TWICE))
 
-    assert "vm1 runs on node1 under epoch 1 and on node2 under epoch 2 at once" in told.output
+    assert "vm1 runs on node1 at epoch 1 and on node2 at epoch 2 at once" in told.output
     assert f"line 3: {as_text(TWICE[2]).rstrip()}" in told.output
-    assert told.output.endswith("Broken: I1, I17.\n")
+    assert told.output.endswith("Violated: I1, I17.\n")
 
 
 def test_a_file_that_is_no_record_is_refused_in_words(tmp_path: Path) -> None:
     (tmp_path / "notes").write_text("Nothing to see.\n")
 
-    assert "line 1 is no JSON" in str(called("check", str(tmp_path / "notes")).exception)
+    assert "line 1 is not valid JSON" in str(called("check", str(tmp_path / "notes")).exception)
     assert "No such file" in str(called("check", str(tmp_path / "lost")).exception)
 
 
@@ -73,7 +73,7 @@ def test_a_recorded_story_is_judged_and_never_overwritten(tmp_path: Path) -> Non
     assert kept >= {"I1", "I2", "I7", "I8", "I17", "I18", "L1", "L2", "L6"}
 
     again = called("play", str(tmp_path), "--record", file)
-    assert "is there already" in str(again.exception)
+    assert "already exists" in str(again.exception)
 
 
 @pytest.mark.parametrize(
@@ -87,4 +87,4 @@ def test_only_one_simulated_life_fits_a_record(words: tuple[str, ...]) -> None:
     told = called(*words)
 
     assert told.exit_code != 0
-    assert "--record is for one" in f"{told.output} {told.exception}"
+    assert "--record needs a single" in f"{told.output} {told.exception}"

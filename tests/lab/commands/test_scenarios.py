@@ -61,12 +61,12 @@ def test_the_exit_code_is_that_of_the_worst(
 @pytest.mark.parametrize(
     ("text", "line", "said"),
     [
-        ("5 dance node1", 1, "no such command: dance node1"),
-        ("# Well.\nkill", 2, "'kill' stands alone"),
-        ("with nodes 3\nwith nodes 3000", 2, "1 to 16 nodes"),
+        ("5 dance node1", 1, "unknown command 'dance node1'"),
+        ("# Well.\nkill", 2, "incomplete line 'kill'"),
+        ("with nodes 3\nwith nodes 3000", 2, "nodes '3000': expected 1 to 16"),
         ("5 kill node1\n\n3 revive node1", 3, "3 s is in the past"),
-        ("5 kill node1\nexpect blackout < 1s", 2, "nothing migrates here"),
-        ("5 kill node1\nwhen event 1135 kill node2", 2, "write it behind a colon"),
+        ("5 kill node1\nexpect blackout < 1s", 2, "starts no migration"),
+        ("5 kill node1\nwhen event 1135 kill node2", 2, "write it after a colon"),
     ],
 )
 def test_what_is_off_is_refused_with_its_file_and_line_before_anything_starts(
@@ -85,8 +85,8 @@ def test_what_is_off_is_refused_with_its_file_and_line_before_anything_starts(
 @pytest.mark.parametrize(
     ("text", "line", "said"),
     [
-        ("with home node1\n5 kill node2\n9 revive node2", 1, "NICs of its own"),
-        ("0 vm a on node1\n5 look\nwhen event 1201: look", 2, "write them in their order"),
+        ("with home node1\n5 kill node2\n9 revive node2", 1, "its own NICs"),
+        ("0 vm a on node1\n5 look\nwhen event 1201: look", 2, "write the lines in the order"),
     ],
 )
 def test_what_no_real_lab_can_do_is_refused_with_file_and_line(
@@ -96,14 +96,16 @@ def test_what_no_real_lab_can_do_is_refused_with_file_and_line(
 
     _, _, why = play(wrong, "--fabric", "loopback")
 
-    assert re.match(re.escape(f"{wrong}, line {line}: no real lab can play"), str(why))
+    assert re.match(
+        re.escape(f"{wrong}, line {line}: this script cannot run on a live lab"), str(why)
+    )
     assert said in str(why)
 
 
 def test_a_fabric_that_is_none_is_refused(tmp_path: Path) -> None:
     _, _, why = play(write(tmp_path, SCRIPT), "--fabric", "carrier-pigeon")
 
-    assert "no fabric 'carrier-pigeon'" in str(why)
+    assert "unknown fabric 'carrier-pigeon'" in str(why)
 
 
 def test_reports_have_every_scenario(tmp_path: Path) -> None:
@@ -123,5 +125,5 @@ def test_reports_have_every_scenario(tmp_path: Path) -> None:
 def test_a_report_that_cannot_be_written_is_refused_before_anything_starts(tmp_path: Path) -> None:
     _, out, why = play(write(tmp_path, SCRIPT), "--junit", tmp_path / "nowhere" / "verdicts.xml")
 
-    assert "no file can be written at" in str(why)
+    assert "cannot write" in str(why)
     assert out == ""

@@ -12,7 +12,7 @@ from cli.app import build
 from lab.__main__ import FAMILIES, program
 
 SAYS_WHAT_IS_LOADED = """
-import sys, lab.__main__, shell.powershell.conversing
+import sys, lab.__main__, cli.powershell.conversing
 lab.__main__.program("shell")
 print(*sys.modules)
 """

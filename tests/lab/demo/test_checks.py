@@ -85,9 +85,9 @@ def test_a_migration_that_did_all_it_should_passes() -> None:
         ({"blackout": {}}, moved(), [], "blackout"),
         ({}, [vm(10, epoch=1), vm(20, node="node1"), vm(30, node="node1")], [], "on node1"),
         ({}, [vm(10, epoch=1), vm(20), vm(30, epoch=3)], [], "epoch went from 1 to 3"),
-        ({}, moved(), [coming_online()], "started anew"),
-        ({}, [vm(10, epoch=1), vm(5), vm(30)], [], "did not go on"),
-        ({}, [vm(10, epoch=1), vm(20), vm(20)], [], "did not go on"),
+        ({}, moved(), [coming_online()], "was restarted"),
+        ({}, [vm(10, epoch=1), vm(5), vm(30)], [], "did not resume"),
+        ({}, [vm(10, epoch=1), vm(20), vm(20)], [], "did not resume"),
     ],
 )
 def test_a_migration_that_missed_something_fails(
@@ -148,7 +148,7 @@ def test_a_guest_whose_target_was_killed_runs_on() -> None:
     check = checks.target_killed(record(**ABORTED), "S5", GROWING, STAYED, [])
 
     assert check.ok
-    assert "never stopped on node1 (8 steps meanwhile): node2 was lost" in check.sentence
+    assert "kept running on node1 (8 steps meanwhile): node2 was lost" in check.sentence
 
 
 @pytest.mark.parametrize("step", ["", "S4", "S11"])
@@ -196,7 +196,7 @@ def test_the_vms_of_a_killed_node_are_started_once_elsewhere() -> None:
     check = failover()
 
     assert check.ok
-    assert check.sentence == "started once each: sql01 on node1 under epoch 3"
+    assert check.sentence == "each VM restarted exactly once: sql01 on node1 at epoch 3"
 
 
 @pytest.mark.parametrize(
@@ -207,11 +207,11 @@ def test_the_vms_of_a_killed_node_are_started_once_elsewhere() -> None:
         ({"now": [vm(3, node="node4", epoch=3)]}, "Online on node4"),
         ({"events": []}, "started 0 times"),
         ({"events": [coming_online(), coming_online(node="node3", epoch=4)]}, "started 2 times"),
-        ({"events": [coming_online(node="node3")]}, "was not started"),
+        ({"events": [coming_online(node="node3")]}, "different node or epoch"),
         ({"lost": [vm(50, node="node4", epoch=3)]}, "epochs of sql01 were 3, 3, 3"),
-        ({"later": [vm(3, node="node1", epoch=3)]}, "does nothing"),
-        ({"bystander": [vm(1), vm(2, epoch=9)]}, "was touched"),
-        ({"bystander": [vm(2), vm(2)]}, "stood still"),
+        ({"later": [vm(3, node="node1", epoch=3)]}, "is making no progress"),
+        ({"bystander": [vm(1), vm(2, epoch=9)]}, "was moved or restarted"),
+        ({"bystander": [vm(2), vm(2)]}, "made no progress"),
     ],
 )
 def test_a_failover_that_missed_something_fails(changed: Row, says: str) -> None:

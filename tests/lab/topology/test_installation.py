@@ -69,9 +69,13 @@ def test_an_agent_is_told_how_it_is_set_up(
     ("old", "new", "says"),
     [
         ("Datacenter Core", "Datacentre Core", "did you mean 'Datacenter Core'?"),
-        ("MMC", "MCM", "'MCM' is no way to manage a node: did you mean 'MMC'?"),
+        ("MMC", "MCM", "unknown remote management method 'MCM': did you mean 'MMC'?"),
         ("edition: Standard", "edition: Standard, failover_clustering: true", "has no Failover"),
-        ("node4:\n", "node4:\nvms: {v: {memory: 1MiB, node: node3}}\n", "will be of no cluster"),
+        (
+            "node4:\n",
+            "node4:\nvms: {v: {memory: 1MiB, node: node3}}\n",
+            "will not be a cluster member",
+        ),
     ],
 )
 def test_what_cannot_be_is_refused(old: str, new: str, says: str) -> None:
@@ -84,5 +88,5 @@ def test_what_cannot_be_is_refused(old: str, new: str, says: str) -> None:
 def test_vms_want_a_node_that_a_cluster_can_have() -> None:
     text = "name: lab\nnetworks: {lan: {subnet: 10.0.1.0/24}}\nvms: {v: {memory: 1MiB}}\n"
 
-    with pytest.raises(TopologyError, match="no cluster is formed"):
+    with pytest.raises(TopologyError, match="no cluster to run the VMs"):
         parse_topology(text + "nodes: {node1: {failover_clustering: false}}\n")

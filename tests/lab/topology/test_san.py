@@ -45,17 +45,17 @@ def test_without_a_word_the_san_is_on_the_networks_that_the_cluster_does_not_use
     ("old", "new", "line", "says"),
     [
         ("[storage]", "[storag]", 7, "unknown network 'storag': did you mean 'storage'?"),
-        ("[storage]", "[]", 7, "the san has no portal: name at least one network"),
-        ("64MiB", "4KiB", 9, "4096 bytes is no size of a LUN: choose a multiple of 4096"),
-        ("64MiB", "1048577", 9, "is no size of a LUN"),
-        ("64MiB", "lots", 9, "'lots' is no size"),
-        ("64MiB", "true", 9, "True is no size"),
-        ("name: data2", "name: data1", 10, "LUN 'data1' stands here for the second time"),
-        ("name: data2", "name: ../data", 10, "'../data' is no name of a LUN"),
+        ("[storage]", "[]", 7, "the SAN has no portal: list at least one network"),
+        ("64MiB", "4KiB", 9, "LUN size of 4096 bytes: expected a multiple of 4096"),
+        ("64MiB", "1048577", 9, "invalid LUN size"),
+        ("64MiB", "lots", 9, "invalid size 'lots'"),
+        ("64MiB", "true", 9, "invalid size True"),
+        ("name: data2", "name: data1", 10, "duplicate LUN name 'data1'"),
+        ("name: data2", "name: ../data", 10, "invalid LUN name '../data'"),
         ("1GiB}", "1GiB, sise: 3}", 10, "unknown key 'sise' in san.luns"),
         ("use: volume", "use: volum", 9, "did you mean 'volume'"),
-        ("a-long-enough-secret", "short", 11, "a secret of CHAP has 12 to 256 bytes"),
-        ("chap: {name: hvlab, ", "chap: {", 11, "san.chap lacks the key 'name'"),
+        ("a-long-enough-secret", "short", 11, "a CHAP secret must have 12 to 256 bytes"),
+        ("chap: {name: hvlab, ", "chap: {", 11, "missing key 'name' in san.chap"),
     ],
 )
 def test_a_bad_san_is_refused_with_its_line_and_what_would_be_right(
@@ -85,7 +85,7 @@ def test_a_disk_witness_is_the_lun_of_its_name_if_there_is_one() -> None:
 @pytest.mark.parametrize(
     ("lun", "size", "says"),
     [
-        ("data1", "1GiB", "LUN 'data1' is to be a volume: the witness has a LUN of its own"),
+        ("data1", "1GiB", "LUN 'data1' is already used as a volume"),
         ("data2", "8MiB", "LUN 'data2' is too small for a witness, which needs 9"),
     ],
 )

@@ -72,40 +72,50 @@ def test_a_topology_does_not_change_once_it_is_read() -> None:
     ("old", "new", "line", "says"),
     [
         ("memory: 1GiB", "memroy: 1GiB", 5, "unknown key 'memroy' in nodes.node1: did you mean"),
-        ("name: small", "name: small\ncolour: red", 2, "unknown key 'colour': known here: name"),
-        ("name: small\n", "", 1, "lacks the key 'name'"),
-        ("lan: {subnet: 10.0.1.0/24}", "lan: {}", 3, "networks.lan lacks the key 'subnet'"),
+        (
+            "name: small",
+            "name: small\ncolour: red",
+            2,
+            "unknown key 'colour': expected one of name",
+        ),
+        ("name: small\n", "", 1, "missing key 'name'"),
+        ("lan: {subnet: 10.0.1.0/24}", "lan: {}", 3, "missing key 'subnet' in networks.lan"),
         (
             "nodes:",
             "nodes:\n  node1: {}",
             6,
-            "'node1' stands here for the second time, after line 5",
+            "duplicate key 'node1' in nodes, first used on line 5",
         ),
-        ("name: small", "name: Small", 1, "'Small' is no name"),
+        ("name: small", "name: Small", 1, "invalid name 'Small'"),
         ("name: small", "name: 7", 1, "should be a valid string"),
-        ("node1:", "node_1:", 5, "'node_1' is no name"),
-        ("node1:", "yes:", 5, "YAML does not read yes as a word: quote it"),
-        ("node1:", "? [a]\n  :", 5, "YAML does not read this key as a word"),
-        ("node1:", "coordinator:", 5, "'coordinator' means something of its own"),
+        ("node1:", "node_1:", 5, "invalid name 'node_1'"),
+        ("node1:", "yes:", 5, "YAML does not read yes as a string: quote it"),
+        ("node1:", "? [a]\n  :", 5, "YAML does not read this key as a string"),
+        ("node1:", "coordinator:", 5, "'coordinator' is a reserved name"),
         ("node1:", "lan:", 5, "'lan' is already the name of one of the networks"),
-        ("memory: 1GiB", "memory: 0", 5, "0 bytes is no memory size"),
-        ("memory: 1GiB", "memory: -4096", 5, "is below zero"),
+        ("memory: 1GiB", "memory: 0", 5, "invalid memory size of 0 bytes"),
+        ("memory: 1GiB", "memory: -4096", 5, "must not be negative"),
         ("memory: 1GiB", "memory: 5000", 5, "multiple of 4096"),
-        ("memory: 1GiB", "memory: lots", 5, "'lots' is no size: write it like 1GiB"),
-        ("memory: 1GiB", "memory: true", 5, "True is no size"),
+        ("memory: 1GiB", "memory: lots", 5, "invalid size 'lots': expected a value such as 1GiB"),
+        ("memory: 1GiB", "memory: true", 5, "invalid size True"),
         ("memory: 1GiB", "processor: Xeon 550", 5, "did you mean 'Xeon 5500'?"),
-        ("memory: 1GiB", "processor: [Z80]", 5, "['Z80'] is no processor"),
+        ("memory: 1GiB", "processor: [Z80]", 5, "unknown processor ['Z80']"),
         ("memory: 1GiB", "networks: []", 5, "node 'node1' has no NIC"),
         ("memory: 1GiB", "networks: [lna]", 5, "unknown network 'lna': did you mean 'lan'?"),
-        ("memory: 1GiB", "networks: [lan, lan]", 5, "names network 'lan' twice"),
+        ("memory: 1GiB", "networks: [lan, lan]", 5, "lists network 'lan' twice"),
         ("memory: 1GiB", "networks: lan", 5, "should be a valid tuple"),
-        ("{memory: 1GiB}", "4GiB", 5, "must hold keys with values"),
-        ("10.0.1.0/24", "10.0.1.5/24", 3, "10.0.1.0/24 is"),
-        ("10.0.1.0/24", "10.0.1.0", 3, "'10.0.1.0' is no subnet: write it"),
-        ("10.0.1.0/24", "127.0.1.0/24", 3, "no NIC can have addresses of 127.0.1.0/24: choose"),
-        ("10.0.1.0/24", "224.0.1.0/24", 3, "no NIC can have addresses of 224.0.1.0/24"),
-        ("10.0.1.0/24", "lan", 3, "write it like 10.0.1.0/24"),
-        ("10.0.1.0/24", "10.0.1.0/31", 3, "room for 0 hosts, but 2 are on it"),
+        ("{memory: 1GiB}", "4GiB", 5, "must be a mapping"),
+        ("10.0.1.0/24", "10.0.1.5/24", 3, "did you mean 10.0.1.0/24?"),
+        ("10.0.1.0/24", "10.0.1.0", 3, "invalid subnet '10.0.1.0': expected"),
+        (
+            "10.0.1.0/24",
+            "127.0.1.0/24",
+            3,
+            "127.0.1.0/24 overlaps a reserved address range: choose",
+        ),
+        ("10.0.1.0/24", "224.0.1.0/24", 3, "224.0.1.0/24 overlaps a reserved"),
+        ("10.0.1.0/24", "lan", 3, "expected a value such as 10.0.1.0/24"),
+        ("10.0.1.0/24", "10.0.1.0/31", 3, "room for 0 hosts, but needs 2"),
         ("10.0.1.0/24}", "10.0.1.0/24, role: none}", 3, "should be 'None', 'Cluster' or"),
         ("10.0.1.0/24}", "10.0.1.0/24, metric: 0}", 3, "greater than or equal to 1"),
         ("10.0.1.0/24}", "10.0.1.0/24, role: None}", 5, "shares no cluster network"),
@@ -117,16 +127,16 @@ def test_a_topology_does_not_change_once_it_is_read() -> None:
             4,
             "network 'b' has no NICs",
         ),
-        ("name: small", "name: small\ntiming: {delay: 1}", 2, "write it like 1000ms"),
-        ("name: small", "name: small\ntiming: {delay: 1h}", 2, "write it like 1000ms"),
+        ("name: small", "name: small\ntiming: {delay: 1}", 2, "expected a value such as 1000ms"),
+        ("name: small", "name: small\ntiming: {delay: 1h}", 2, "expected a value such as 1000ms"),
         ("name: small", "name: small\ntiming: {delay: 2ms}", 2, "choose 20ms to 60s"),
         ("name: small", "name: small\ntiming: {threshold: 0}", 2, "greater than or equal to 2"),
-        ("name: small", "name: [small", 2, "this is no YAML"),
-        ("name: small", "name: small\n\t", 2, "this is no YAML"),
-        ("name: small", "name: !!python/name:os.system x", 1, "this is no YAML"),
+        ("name: small", "name: [small", 2, "invalid YAML"),
+        ("name: small", "name: small\n\t", 2, "invalid YAML"),
+        ("name: small", "name: !!python/name:os.system x", 1, "invalid YAML"),
         ("name: small", "name: &a [*a]", 1, "an alias must not contain itself"),
-        ("  node1: {memory: 1GiB}\n", "", 4, "nodes must hold keys with values"),
-        ("  node1: {memory: 1GiB}\n", "  {}\n", 4, "there are 0 nodes: a lab has 1 to 64"),
+        ("  node1: {memory: 1GiB}\n", "", 4, "nodes must be a mapping"),
+        ("  node1: {memory: 1GiB}\n", "  {}\n", 4, "there are 0 nodes: a lab needs 1 to 64"),
     ],
 )
 def test_a_bad_topology_is_refused_with_its_line_and_what_would_be_right(
@@ -146,14 +156,14 @@ def test_a_bad_topology_is_refused_with_its_line_and_what_would_be_right(
 @pytest.mark.parametrize(
     ("vm", "says"),
     [
-        ("{memory: 2GiB}", "VM 'sql01' wants 2GiB, but the largest node has 1GiB"),
-        ("{memory: 0}", "no memory size"),
+        ("{memory: 2GiB}", "VM 'sql01' needs 2GiB, but the largest node has 1GiB"),
+        ("{memory: 0}", "invalid memory size"),
         ("{memory: 4097}", "multiple of 4096"),
-        ("{memory: -1GiB}", "below zero"),
-        ("{}", "lacks the key 'memory'"),
+        ("{memory: -1GiB}", "must not be negative"),
+        ("{}", "missing key 'memory'"),
         ("{memory: 1GiB, node: node2}", "unknown node 'node2': did you mean 'node1'?"),
-        ("{memory: 1GiB, workload: hotpsot}", "no workload 'hotpsot': choose one of idle"),
-        ('{memory: 1GiB, workload: "sweep:set=1GiB"}', "does not fit 1GiB beside the guest's own"),
+        ("{memory: 1GiB, workload: hotpsot}", "unknown workload 'hotpsot': choose one of idle"),
+        ('{memory: 1GiB, workload: "sweep:set=1GiB"}', "does not fit in 1GiB, of which the guest"),
         ("{memory: 1GiB, fill: pi}", "should be 'random', 'files', 'text' or 'zero'"),
     ],
 )
@@ -167,7 +177,9 @@ def test_a_vm_that_cannot_be_is_refused_at_its_line(vm: str, says: str) -> None:
 
 def test_vms_that_one_node_cannot_hold_together_are_refused() -> None:
     vms = "vms:\n  a: {memory: 768MiB, node: node1}\n  b: {memory: 512MiB, node: node1}\n"
-    with pytest.raises(TopologyError, match=r"line 8: the VMs of node 'node1' want 1280MiB"):
+    with pytest.raises(
+        TopologyError, match=r"line 8: the VMs of node 'node1', .*'b', need 1280MiB"
+    ):
         parse_topology(SMALL + vms)
 
 
@@ -217,7 +229,7 @@ def test_a_topology_is_found_by_file_or_by_builtin_name(tmp_path: Path) -> None:
     assert find_topology("demo").name == "demo"
     with pytest.raises(TopologyError, match=r"cannot read the topology .*No such file"):
         find_topology(str(tmp_path / "none.yaml"))
-    with pytest.raises(TopologyError, match="give a file, or one of demo, four-adapters"):
+    with pytest.raises(TopologyError, match="a file or one of demo, four-adapters"):
         find_topology("dmeo")
 
 
@@ -229,20 +241,20 @@ def test_policies_of_ones_own_are_found_beside_the_topology(tmp_path: Path) -> N
     assert load_topology(path).policies == (str(tmp_path / "mine.py"),)
 
     path.write_text(f"{SMALL}\npolicies: [mine.py, gone.py]\n")
-    with pytest.raises(TopologyError, match=r"policies: there is no file .*gone\.py"):
+    with pytest.raises(TopologyError, match=r"policies: file not found: .*gone\.py"):
         load_topology(path)
 
 
 def test_a_file_that_is_not_text_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "noise.yaml"
     path.write_bytes(b"\xff\xfe\x00")
-    with pytest.raises(TopologyError, match="it is not text in UTF-8"):
+    with pytest.raises(TopologyError, match="not UTF-8 text"):
         load_topology(path)
 
 
 def test_a_lab_can_be_called_otherwise_but_not_anyhow() -> None:
     assert builtin("demo").called("demo-2").name == "demo-2"
-    with pytest.raises(TopologyError, match="is no name"):
+    with pytest.raises(TopologyError, match="invalid name"):
         builtin("demo").called("../demo")
 
 
@@ -251,10 +263,10 @@ def test_a_lab_larger_than_the_machine_is_refused() -> None:
     assert check_machine(topology, 2**32) is None
     assert "make the VM smaller" in (check_machine(topology, 2**29) or "")
     assert check_machine(topology, 2**31) == (
-        "node 'node2' wants 4GiB, but this machine has 2048MiB: give the node less"
+        "node 'node2' needs 4GiB, but this machine has 2048MiB: give the node less memory"
     )
     second = parse_topology(f"{WHOLE}  web01: {{memory: 1GiB, node: node2}}\n")
-    assert "the VMs want 2GiB together" in (check_machine(second, 2**31 - 1) or "")
+    assert "the VMs need 2GiB in total" in (check_machine(second, 2**31 - 1) or "")
 
 
 def test_the_schema_is_plain_json_that_refuses_unknown_keys() -> None:
