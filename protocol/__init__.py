@@ -1,27 +1,30 @@
-"""What the programs say to each other. The conversation, from a node's first word to a moved guest:
+"""The wire protocol and the types that all hvlab programs share.
+
+Start with names.py (shared types) and messages/ (every message). errors.py classifies errors as
+definite or indefinite. schema.py, codec.py and framing.py serialise messages, and io/link.py
+carries them over TCP. iscsi/ and scsi/ hold the storage protocols.
+
+Every message that carries authority names its term, incarnation, epoch or attempt, so that the
+receiver can reject stale ones. A typical exchange, from joining to a completed live migration:
 
 ```text
-agent 1    -> coordinator  Hello        I am node1 in this life; this is the newest I have seen
-           <- coordinator  Welcome      I lead in term 4, and these are our clocks
-           <- coordinator  ProposeView  view 17: these members, these votes
-           -> coordinator  ViewAcked    my promises to all others have run out; I live by 17
-agent 1    -> agent 2      Heartbeat    seq 981, and I hear you          (UDP, on every network)
-           <- agent 2      ...Answer    seq 981: I support you for 5 s   (enough of these: a lease)
-coordinator -> agents      Ping         are you still mine?
-           <- agents       Pong         yes; my lease, routes and VMs are these
-coordinator -> agent 2     Reserve      S3: memory for sql01, attempt 7, epoch 3
-           <- agent 2      Reserved     there is room, and I listen
-coordinator -> agent 1     Migrate      S4: to agent 2, over these networks, with this token
-agent 1    -> agent 2      Greeting     on each connection; then pages, RoundEnded, round by round
-agent 1    -> agent 2      StopDecided  S7: the guest is paused next
-agent 1    -> agent 2      DeviceState  S9: the rest, and what the memory must be now
-           <- agent 2      ...Received  it is; then OpenStorage and StorageOpened (S10)
-agent 1    -> coordinator  Consented    I shall not decide alone any more
-coordinator -> both        Decided      S11: committed; sql01 is agent 2's, epoch 4
-           <- both         Ended        carried out, cleaned up, and how long each part took
+agent 1     -> coordinator  Hello            node, incarnation, newest term and view seen
+            <- coordinator  Welcome          leader's term and timing parameters
+            <- coordinator  ProposeView      view 17: members and votes
+            -> coordinator  ViewAcked        lease grants to non-members have expired
+agent 1     -> agent 2      Heartbeat        seq 981 (UDP, on every network)
+            <- agent 2      HeartbeatAnswer  lease grant for 5 s; a quorum of grants is a lease
+coordinator -> agents       Ping             leadership check
+            <- agents       Pong             lease, routes and VMs
+coordinator -> agent 2      Reserve          reserve memory for sql01, attempt 7, epoch 3 (S3)
+            <- agent 2      Reserved         memory reserved, listening for the source
+coordinator -> agent 1      Migrate          connect to the target with this token (S4)
+agent 1     -> agent 2      StreamHello      per connection; then pages and RoundEnded
+agent 1     -> agent 2      StopDecided      switchover is next (S7)
+agent 1     -> agent 2      DeviceState      device state and memory digest (S9)
+            <- agent 2      StateReceived    then OpenStorage and StorageOpened (S10)
+agent 1     -> coordinator  CommitRequest    the source gives up its right to abort
+coordinator -> both         Decided          committed: agent 2 owns sql01 at epoch 4 (S11)
+            <- both         Ended            cleaned up, with the blackout breakdown
 ```
-
-names.py is the vocabulary, messages/ every message in full, errors.py what can go wrong and how
-sure one may be of it; shapes.py, codec.py and framing.py turn messages to bytes; io/link.py is TCP.
-Whatever speaks with authority names its term, incarnation, epoch or attempt; the stale is refused.
 """

@@ -1,14 +1,14 @@
-"""Content that is too long for one field of bytes: cut into parts, and put together again.
+"""Splitting and reassembly of content that is too long for one bytes field.
 
-Parts travel in order on one link, so whatever does not continue what has come is of no use, and the
-sender begins anew.
+Parts arrive in order on one link. An out-of-sequence part discards the partial content, and the
+sender must start over.
 """
 
 from typing import Generic, TypeVar
 
 PART_BYTES = 60 * 1024
 PARTS_MAX = 64
-"""Of one content: so much a receiver keeps of what is not whole yet."""
+"""Maximum parts per content. Bounds what a receiver buffers."""
 
 CONTENT_BYTES_MAX = PART_BYTES * PARTS_MAX
 
@@ -16,15 +16,17 @@ Name = TypeVar("Name")
 
 
 def cut(content: bytes) -> tuple[bytes, ...]:
-    """The parts of `content`, at least one; `ValueError` if they would be too many."""
+    """Split `content` into at least one part. Raises ValueError above `CONTENT_BYTES_MAX`."""
     if len(content) > CONTENT_BYTES_MAX:
-        raise ValueError(f"{len(content)} bytes; at most {CONTENT_BYTES_MAX} go into parts")
+        raise ValueError(
+            f"content of {len(content)} bytes exceeds the limit of {CONTENT_BYTES_MAX}"
+        )
     starts = range(0, max(len(content), 1), PART_BYTES)
     return tuple(content[start : start + PART_BYTES] for start in starts)
 
 
 class Assembly(Generic[Name]):
-    """What has come of one content. A first part begins anew; one out of turn ends it."""
+    """Reassembles one content. Part 0 restarts it; an invalid or out-of-order part resets it."""
 
     def __init__(self) -> None:
         self._name: Name | None = None
@@ -32,7 +34,7 @@ class Assembly(Generic[Name]):
         self._pieces: list[bytes] = []
 
     def add(self, name: Name, part: int, parts: int, piece: bytes) -> bytes | None:
-        """The whole content once its last part has come, and only then."""
+        """Add a part. Return the complete content if it was the last one, otherwise None."""
         if part == 0:
             self._name, self._parts, self._pieces = name, parts, []
         fits = 0 < len(piece) <= PART_BYTES and 0 < parts <= PARTS_MAX

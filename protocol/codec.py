@@ -1,15 +1,15 @@
-"""Messages to bytes and back, without I/O; how a field looks is in protocol/schema.py.
+"""Message encoding and decoding, without I/O. Field encodings are in protocol/schema.py.
 
 ```text
 frame     4 bytes   length of what follows, big-endian, at most FRAME_BYTES_MAX
           1 byte    protocol version
-          rest      msgpack list: name of the message, then its fields in order
+          rest      msgpack list: the message's wire tag, then its fields in order
 datagram            the same without the length
 ```
 
-This side speaks PROTOCOL_VERSION and the one before it. The version stands outside msgpack, so that
-even a peer that packs otherwise can be told what is wrong. Whatever bytes come in, what comes out
-is a message or a `ProtocolError`.
+PROTOCOL_VERSION and its predecessor are supported. The version byte precedes the msgpack data, so a
+mismatch can be reported even if the peer uses another encoding. Decoding arbitrary bytes either
+returns a message or raises `ProtocolError`.
 """
 
 import struct
@@ -25,7 +25,7 @@ PROTOCOL_VERSION = 1
 OLDEST_VERSION = max(1, PROTOCOL_VERSION - 1)
 
 FRAME_BYTES_MAX = 1024 * 1024
-"""Of a frame without its length. Whoever has more to say splits it; pages have their own format."""
+"""Excludes the length prefix. Senders split larger content; memory pages use a separate format."""
 
 LENGTH = struct.Struct(">I")
 
@@ -33,7 +33,7 @@ _PLAIN_FAULTS = (ValueError, OverflowError, msgpack.UnpackException)
 
 
 class Registry:
-    """The messages that may travel, and how, in each version from `oldest` to `version`."""
+    """Serialisers for the message classes `kinds`, in each version from `oldest` to `version`."""
 
     def __init__(self, kinds: tuple[type, ...], version: int, oldest: int) -> None:
         self.kinds = kinds
@@ -42,7 +42,7 @@ class Registry:
         self._spoken = {v: Shapes(v).tagged(kinds) for v in range(oldest, version + 1)}
 
     def encode(self, message: object, version: int | None = None) -> bytes:
-        """`message` as a datagram, in `version` if the peer speaks only the older one."""
+        """Encode `message` as a datagram. Pass `version` for a peer that needs an older one."""
         version = version or self.version
         packs, _ = self._shapes(version)
         pack = packs.get(type(message))
@@ -50,70 +50,70 @@ class Registry:
             raise UnknownMessage(f"{type(message).__name__} is not a message")
         try:
             body: bytes = msgpack.packb(pack(message))
-        except _PLAIN_FAULTS as exc:  # a text that is no Unicode, say
-            raise BadFrame(f"{type(message).__name__} cannot be packed: {exc}") from exc
+        except _PLAIN_FAULTS as exc:  # e.g. a string with lone surrogates
+            raise BadFrame(f"cannot encode {type(message).__name__}: {exc}") from exc
         if len(body) >= FRAME_BYTES_MAX:
             raise FrameTooBig(
-                f"{type(message).__name__} has {len(body)} bytes, "
-                f"a frame at most {FRAME_BYTES_MAX}: split it"
+                f"{type(message).__name__} has {len(body)} bytes, but the frame limit is "
+                f"{FRAME_BYTES_MAX}: split it"
             )
         return version.to_bytes(1, "big") + body
 
     def decode(self, data: bytes) -> Any:
-        """The message in a datagram, or in a frame without its length."""
+        """Decode a datagram, or a frame without its length prefix."""
         if not data:
-            raise FrameTruncated("a frame without a single byte")
+            raise FrameTruncated("empty frame")
         _, unpacks = self._shapes(data[0])
         if len(data) > FRAME_BYTES_MAX:
-            raise FrameTooBig(f"{len(data)} bytes, a frame has at most {FRAME_BYTES_MAX}")
+            raise FrameTooBig(f"frame of {len(data)} bytes exceeds the limit of {FRAME_BYTES_MAX}")
         plain = _unpacked(data[1:])
         if type(plain) is not list or not plain or type(plain[0]) is not str:
-            raise BadFrame("a message is a list that begins with its name")
+            raise BadFrame("expected a list that starts with a message tag")
         unpack = unpacks.get(plain[0])
         if unpack is None:
-            raise UnknownMessage(f"there is no message {plain[0][:40]!r}")
+            raise UnknownMessage(f"unknown message {plain[0][:40]!r}")
         return unpack(plain)
 
     def _shapes(self, version: int) -> Any:
         if shapes := self._spoken.get(version):
             return shapes
         raise VersionMismatch(
-            f"the peer speaks protocol version {version}, "
-            f"this side {self.oldest} to {self.version}: upgrade the older one"
+            f"the peer uses protocol version {version}, this side supports {self.oldest} to "
+            f"{self.version}: upgrade the older one"
         )
 
 
 def _unpacked(body: bytes) -> Any:
-    """Plain data out of hostile bytes: every length is bounded before it is believed."""
+    """Unpack untrusted msgpack, bounding every length before anything is allocated."""
     try:
         return msgpack.unpackb(
             body,
             max_str_len=4 * STRING_CHARS_MAX,
             max_bin_len=BYTES_MAX,
-            # Each item takes a byte, so a short frame cannot ask for much memory.
+            # Each item takes at least a byte, so a short frame cannot force a large allocation.
             max_array_len=min(ITEMS_MAX, len(body)),
             max_map_len=0,
             max_ext_len=0,
         )
     except _PLAIN_FAULTS as exc:
-        # Its text may hold the bytes themselves, so only its kind is told.
-        raise BadFrame(f"this is not the msgpack of a message: {type(exc).__name__}") from exc
+        # The exception text may quote the untrusted bytes, so report only its type.
+        raise BadFrame(f"invalid msgpack: {type(exc).__name__}") from exc
 
 
 MESSAGES = Registry(get_args(Message), PROTOCOL_VERSION, OLDEST_VERSION)
 
 
 def encode(message: Message, version: int | None = None) -> bytes:
-    """`message` as a datagram: version and body."""
+    """Encode `message` as a datagram: version and body."""
     return MESSAGES.encode(message, version)
 
 
 def decode(data: bytes) -> Message:
-    """The message in a datagram; a `ProtocolError` whatever else the bytes may be."""
+    """Decode a datagram. Raises `ProtocolError` for any invalid input."""
     return cast(Message, MESSAGES.decode(data))
 
 
 def encode_frame(message: Message, version: int | None = None) -> bytes:
-    """`message` as it goes into a byte stream: length, version and body."""
+    """Encode `message` for a byte stream: length, version and body."""
     data = MESSAGES.encode(message, version)
     return LENGTH.pack(len(data)) + data

@@ -1,4 +1,4 @@
-"""The words of shared storage: disks, volumes, keys of registration, and who reaches what how."""
+"""Shared-storage types: disks, volumes, persistent reservation keys and access modes."""
 
 import enum
 from dataclasses import dataclass
@@ -9,14 +9,15 @@ import xxhash
 from protocol.names import ClusterId, Epoch, Incarnation, NodeName, VolumeName
 
 DiskId = NewType("DiskId", str)
-"""The LUN's own id, which no other has and which never changes: VPD page 83, NAA, in hex."""
+"""The LUN's unique, permanent identifier: the NAA designator from VPD page 83, in hex."""
 
 DiskName = NewType("DiskName", str)
-"""Its resource in the cluster, such as `Cluster Disk 1`."""
+"""The disk's cluster resource name, such as `Cluster Disk 1`."""
 
 RegistrationKey = NewType("RegistrationKey", bytes)
-"""Of a persistent reservation: 8 bytes, big-endian. Seven name the cluster and the incarnation,
-the last is the generation.
+"""A persistent reservation key of 8 bytes, big-endian.
+
+Seven identify the cluster and the incarnation; the last is the generation.
 """
 
 NO_EPOCH = Epoch(0)
@@ -24,12 +25,13 @@ NO_KEY = RegistrationKey(b"")
 KEY_BYTES = 8
 GENERATION_FIRST = 1
 GENERATION_LAST = 255
-"""An incarnation that has used up this one stays redirected until it begins anew. As what is to be
-fenced it means every generation.
+"""An incarnation that has used up this generation stays redirected until it restarts.
+
+In a fence request it means all generations.
 """
 
 SHARED_VOLUMES_ROOT = "ClusterStorage"
-"""The folder under which all nodes find the volumes, if nobody has renamed it."""
+"""Default name of the folder under which every node exposes the shared volumes."""
 
 VOLUME_CHARS_MAX = 64
 
@@ -37,39 +39,40 @@ VOLUME_CHARS_MAX = 64
 def registration_key(
     cluster: ClusterId, incarnation: Incarnation, generation: int
 ) -> RegistrationKey:
-    """What `incarnation` registers. A fence preempts all keys with its first seven bytes."""
+    """Return the key that `incarnation` registers. Fencing preempts keys by their 7-byte prefix."""
     assert GENERATION_FIRST <= generation <= GENERATION_LAST, generation
     life = key_of_life(cluster, incarnation)
     return RegistrationKey(life + bytes([generation]))
 
 
 def key_of_life(cluster: ClusterId, incarnation: Incarnation) -> bytes:
-    """The seven bytes that all keys of one incarnation begin with."""
+    """Return the 7-byte prefix shared by all keys of one incarnation."""
     words = f"{cluster}\0{incarnation}".encode()
     return xxhash.xxh64_digest(words)[: KEY_BYTES - 1]
 
 
 WITNESS_BYTES_MIN = 9 * 1024 * 1024
-"""Of a LUN that is a witness: two records, and two copies of the database."""
+"""Minimum size of a witness LUN: room for two records and two database copies."""
 
 WITNESS_PLACE = "lun:"
-"""What the path of a witness begins with that lies on a disk of the SAN; its id follows."""
+"""Path prefix of a witness on a SAN disk. The disk id follows."""
 
 
 def witness_key(cluster: ClusterId, incarnation: Incarnation) -> RegistrationKey:
-    """What `incarnation` registers to hold the disk witness. It is none of its keys for disks, so
-    what fences the one leaves the other alone.
+    """Return the key with which `incarnation` holds the disk witness.
+
+    It is distinct from the keys for other disks, so fencing one does not affect the other.
     """
     words = f"{cluster}\0{incarnation}\0witness".encode()
     return RegistrationKey(xxhash.xxh64_digest(words)[: KEY_BYTES - 1] + b"\xff")
 
 
 VALIDATION_KEY = b"VAL"
-"""What the keys begin with that nodes register while a disk is validated, and never otherwise."""
+"""Prefix of the keys that nodes register only during disk validation."""
 
 
 def validation_key(node: NodeName) -> RegistrationKey:
-    """The same in all lives of `node`, so that the next validation knows what one has left."""
+    """Return a key that is stable across restarts, so a later validation can clean it up."""
     rest = KEY_BYTES - len(VALIDATION_KEY)
     return RegistrationKey(VALIDATION_KEY + xxhash.xxh64_digest(node.encode())[:rest])
 
@@ -79,12 +82,12 @@ def witness_path(disk: DiskId) -> str:
 
 
 def witness_disk(path: str) -> DiskId | None:
-    """The disk on which a witness lies; None for one in a folder."""
+    """Return the disk id in a witness path, or None if the witness is a folder."""
     return DiskId(path.removeprefix(WITNESS_PLACE)) if path.startswith(WITNESS_PLACE) else None
 
 
 class DiskRole(enum.Enum):
-    """What a clustered disk is for."""
+    """The purpose of a clustered disk."""
 
     AVAILABLE = "Available Storage"
     WITNESS = "Witness"
@@ -93,7 +96,7 @@ class DiskRole(enum.Enum):
 
 
 class DiskContent(enum.Enum):
-    """What a node found at the beginning of a disk."""
+    """What a node found at the start of a disk. The values are part of the wire format."""
 
     UNKNOWN = "it has not been read"
     BLANK = "nothing: its first and last blocks are zero"
@@ -104,7 +107,7 @@ class DiskContent(enum.Enum):
 
 
 class VolumeMode(enum.Enum):
-    """How all nodes are to use a volume; who has no path is redirected all the same."""
+    """The cluster-wide I/O mode of a volume. A node with no path is redirected regardless."""
 
     DIRECT = "direct"
     REDIRECTED = "redirected"
@@ -113,7 +116,7 @@ class VolumeMode(enum.Enum):
 
 
 class VolumeAccess(enum.Enum):
-    """How one node reaches a volume at this moment."""
+    """How one node currently accesses a volume."""
 
     DIRECT = "direct"
     REDIRECTED = "redirected"
@@ -123,7 +126,7 @@ class VolumeAccess(enum.Enum):
 
 
 class FolderTrouble(enum.Enum):
-    """What a node met when it made the root of the volumes."""
+    """A problem in creating the volume root folder. The values are part of the wire format."""
 
     NONE = ""
     RENAMED = "there was a folder of this name, which was renamed"
@@ -132,8 +135,10 @@ class FolderTrouble(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class DiskUse:
-    """A clustered disk that a node is to register with. `epoch`: of its newest owner; who gave the
-    disk up uncleanly under an older one registers again, for its keys are gone.
+    """A clustered disk that a node must register with.
+
+    `epoch` is that of the newest owner. A node that released the disk uncleanly at an older epoch
+    has lost its keys and registers again.
     """
 
     disk: DiskId
@@ -144,7 +149,7 @@ class DiskUse:
 
 @dataclass(frozen=True, slots=True)
 class FencedLife:
-    """All keys of `incarnation` up to this generation are to go."""
+    """The keys to preempt: all of `incarnation` up to and including `generation`."""
 
     incarnation: Incarnation
     generation: int = GENERATION_LAST
@@ -152,11 +157,10 @@ class FencedLife:
 
 @dataclass(frozen=True, slots=True)
 class DiskStatus:
-    """What a node sees of one disk, whether the cluster uses it or not.
+    """One node's view of a disk, clustered or not.
 
-    `registrations` counts the registrations that this life has made with the disk over all paths;
-    it only grows, and a registration that was repeated counts again. `granted` is the number that
-    the newest grant covers.
+    `registrations` is a monotonic count of this incarnation's registrations over all paths, repeats
+    included. `granted` is the count that the newest grant covers.
     """
 
     disk: DiskId
@@ -167,26 +171,26 @@ class DiskStatus:
     paths_up: int
     content: DiskContent
     label: str = ""
-    """Of a volume of ours: the label that it was formatted with."""
+    """The label of the hvlab volume, if the disk has one."""
 
     epoch: Epoch = NO_EPOCH
-    """Of a volume of ours: the owner's epoch that its superblock names."""
+    """The owner epoch in the superblock of the hvlab volume, if the disk has one."""
 
     key: RegistrationKey = NO_KEY
-    """Under which it is registered on every path that is up; none if it is not."""
+    """The key registered on every working path, or `NO_KEY`."""
 
     registrations: int = 0
     granted: int = 0
     is_lost: bool = False
-    """Its key was taken away: this life never registers with the disk again."""
+    """The key was preempted. This incarnation never registers with the disk again."""
 
     reason: str = ""
-    """Why something is not as it ought to be, as a sentence."""
+    """A full sentence describing a problem, if there is one."""
 
 
 @dataclass(frozen=True, slots=True)
 class VolumeStatus:
-    """How a node reaches a volume, and under whose epoch; the sizes are told by its owner."""
+    """How a node accesses a volume, and at which owner epoch. Only the owner reports sizes."""
 
     disk: DiskId
     volume: VolumeName

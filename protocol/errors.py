@@ -1,35 +1,35 @@
-"""Every error raised on purpose, in one tree, and whether what it reports may still have happened.
+"""The error hierarchy, classified by whether the failed operation may still have taken effect.
 
 ```text
-ClusterError              indefinite unless a class says otherwise
-├── Refused               definite    the rules say no; the sentence says what would be right
-├── NotReady              definite    right request, wrong moment: nothing was done, ask again
-├── NoMemory              definite    the machine has not the memory that was asked for
-├── StoreError            definite    the store did not do it, and never will
-├── StoreIndefinite       indefinite  the store may have done it: read before you repeat
-├── PeerUnreachable       indefinite  the link broke: the last request may have arrived
-└── ProtocolError         indefinite  the bytes are off: perhaps those of an answer
-    ├── FrameTooBig                   announces, or would be, more than its limit
-    ├── FrameTruncated                ends before it is whole
-    ├── BadFrame                      not msgpack, or not of its message's shape
-    ├── UnknownMessage                a name that this side does not know
-    ├── VersionMismatch               neither the version spoken here nor the one before
-    └── BadBatch                      a batch of pages that does not fit the VM or the attempt
+ClusterError              indefinite unless a subclass overrides it
+├── Refused               definite    the request is not allowed
+├── NotReady              definite    valid request at the wrong time: retry later
+├── NoMemory              definite    the machine lacks the requested memory
+├── StoreError            definite    the store did not apply the operation
+├── StoreIndefinite       indefinite  the store may have applied it: read before retrying
+├── PeerUnreachable       indefinite  the link failed: the last request may have arrived
+└── ProtocolError         indefinite  invalid bytes, possibly those of a reply
+    ├── FrameTooBig                   exceeds the size limit
+    ├── FrameTruncated                ends prematurely
+    ├── BadFrame                      invalid msgpack, or does not match the schema
+    ├── UnknownMessage                unknown message tag
+    ├── VersionMismatch               unsupported protocol version
+    └── BadBatch                      page batch that does not match the VM or attempt
 ```
 
-A definite error may be repeated or dropped. After an indefinite one, ask who won before anything is
-repeated. A broken promise of our own code is an `AssertionError` and stands outside this tree:
-nobody catches it.
+After a definite error the request can safely be retried or dropped. After an indefinite one, find
+out the outcome first. Violated internal invariants raise `AssertionError`, which is outside this
+hierarchy and is not caught.
 """
 
 from typing import ClassVar
 
 
 class ClusterError(Exception):
-    """Base of every error raised on purpose; its text is one sentence that a person can act on.
+    """Base class of expected errors. `message` is one sentence that a user can act on.
 
-    `definite` promises that the request had no effect and never will, so it may be
-    repeated. An indefinite error leaves the outcome open: ask before you repeat.
+    `definite` guarantees that the request had no effect and never will, so it can be retried.
+    Otherwise the outcome is unknown and must be checked before a retry.
     """
 
     definite: ClassVar[bool] = False
@@ -40,60 +40,60 @@ class ClusterError(Exception):
 
 
 class Refused(ClusterError):
-    """The rules say no; the sentence says which rule, and what would be right."""
+    """The request is not allowed. The message names the rule and the remedy."""
 
     definite = True
 
 
 class NotReady(ClusterError):
-    """The one that was asked cannot act yet (it forms, recovers, lacks quorum) and did nothing."""
+    """The receiver cannot act yet (forming, recovering or without quorum) and did nothing."""
 
     definite = True
 
 
 class NoMemory(ClusterError):
-    """The machine has not the memory that was asked for; none of it is taken."""
+    """The machine lacks the requested memory. Nothing was allocated."""
 
     definite = True
 
 
 class StoreError(ClusterError):
-    """The store did not do it, and never will."""
+    """The store did not apply the operation and never will."""
 
     definite = True
 
 
 class StoreIndefinite(ClusterError):
-    """The store may have done it: read what it holds before you repeat."""
+    """The store may have applied the operation. Read the current state before retrying."""
 
 
 class PeerUnreachable(ClusterError):
-    """The link broke, so the last request may or may not have arrived."""
+    """The link failed. The last request may or may not have arrived."""
 
 
 class ProtocolError(ClusterError):
-    """The peer's bytes break the rules of the wire; the link that carried them is beyond use."""
+    """The peer violated the wire protocol. The link is no longer usable."""
 
 
 class FrameTooBig(ProtocolError):
-    """A frame announces, or would be, more than its limit."""
+    """A frame's announced or encoded size exceeds the limit."""
 
 
 class FrameTruncated(ProtocolError):
-    """The bytes end before the frame is whole."""
+    """The data ends in the middle of a frame."""
 
 
 class BadFrame(ProtocolError):
-    """The bytes are not msgpack, or not of the shape that their message has."""
+    """The data is not valid msgpack or does not match the message's schema."""
 
 
 class UnknownMessage(ProtocolError):
-    """The frame holds a message of a name that this side does not know."""
+    """The frame has an unknown message tag."""
 
 
 class VersionMismatch(ProtocolError):
-    """The frame is of a protocol version that this side does not speak; the sentence names both."""
+    """The frame has an unsupported protocol version. The message names both sides' versions."""
 
 
 class BadBatch(ProtocolError):
-    """A batch of pages that does not fit the VM or the attempt it names."""
+    """A page batch does not match the VM or attempt that it names."""

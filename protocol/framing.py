@@ -1,18 +1,19 @@
-"""Cuts a byte stream into messages, however the network sliced it. No sockets in here."""
+"""Splits a byte stream into length-prefixed messages. Performs no I/O."""
 
 from protocol.codec import FRAME_BYTES_MAX, LENGTH, decode
 from protocol.errors import FrameTooBig, FrameTruncated, ProtocolError
 from protocol.messages import Message
+from protocol.units import plural
 
 __all__ = ["FRAME_BYTES_MAX", "FrameReader"]
 
 
 class FrameReader:
-    """Collects what arrives and gives out whole messages.
+    """An incremental frame parser.
 
-    The messages that came before a fault are given out first, whatever slice they shared with it;
-    the fault is raised by the call that finds none left, and by every call after it: where a
-    stream is off once, nobody knows where the next frame begins.
+    Messages that precede a protocol error are returned first, even if they arrived in the same
+    chunk. The error is raised by the next call and by every later one, because frame boundaries
+    cannot be recovered.
     """
 
     def __init__(self, limit: int = FRAME_BYTES_MAX) -> None:
@@ -21,7 +22,7 @@ class FrameReader:
         self._buffer = bytearray()
 
     def feed(self, data: bytes | bytearray | memoryview) -> list[Message]:
-        """The messages that `data` completes. Raises the stream's fault once nothing is left."""
+        """Return the messages that `data` completes, or raise a pending error if there are none."""
         messages: list[Message] = []
         if self.fault is None:
             self._buffer += data
@@ -31,9 +32,11 @@ class FrameReader:
         return messages
 
     def end(self) -> None:
-        """The stream has ended: raises `FrameTruncated` if that was within a frame."""
+        """Signal the end of the stream. Raises `FrameTruncated` if it ends inside a frame."""
         if self._buffer and self.fault is None:
-            self.fault = FrameTruncated(f"the stream ends {len(self._buffer)} bytes into a frame")
+            self.fault = FrameTruncated(
+                f"the stream ends {plural(len(self._buffer), 'byte')} into a frame"
+            )
         if self.fault is not None:
             raise self.fault
 
@@ -42,8 +45,8 @@ class FrameReader:
         try:
             while len(buffer) - start >= LENGTH.size:
                 (size,) = LENGTH.unpack_from(buffer, start)
-                if size > self.limit:  # its sender may be lying: do not wait for the rest
-                    raise FrameTooBig(f"a frame of {size} bytes, at most {self.limit} are allowed")
+                if size > self.limit:  # reject at once; do not buffer an oversized frame
+                    raise FrameTooBig(f"frame of {size} bytes exceeds the limit of {self.limit}")
                 end = start + LENGTH.size + size
                 if len(buffer) < end:
                     break
@@ -51,5 +54,5 @@ class FrameReader:
                 start = end
         except ProtocolError as exc:
             self.fault = exc
-            start = len(buffer)  # the rest means nothing any more
+            start = len(buffer)  # discard the unparsable rest
         del buffer[:start]

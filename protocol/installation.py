@@ -1,6 +1,4 @@
-"""How a machine is set up before it can be of any cluster: which edition, with which feature, and
-the ways in which it may be managed from elsewhere.
-"""
+"""A node's Windows installation: edition, clustering feature and remote management options."""
 
 import enum
 from collections.abc import Mapping
@@ -8,9 +6,7 @@ from dataclasses import dataclass, replace
 
 
 class Edition(enum.Enum):
-    """Of the release 2008 R2. Those with Core in their name, and Hyper-V Server, have no graphical
-    user interface.
-    """
+    """A 2008 R2 edition. The Core editions and Hyper-V Server have no graphical user interface."""
 
     HYPER_V_SERVER = "Hyper-V Server"
     STANDARD = "Standard"
@@ -26,12 +22,12 @@ class Edition(enum.Enum):
 
     @property
     def can_cluster(self) -> bool:
-        """In this release Standard has no Failover Clustering."""
+        """Whether the edition offers Failover Clustering. In 2008 R2, Standard does not."""
         return self not in (Edition.STANDARD, Edition.STANDARD_CORE)
 
     @property
     def full_name(self) -> str:
-        """As the maker calls it."""
+        """The official product name."""
         if self is Edition.HYPER_V_SERVER:
             return "Hyper-V Server 2008 R2"
         name = f"Windows Server 2008 R2 {self.value.removesuffix(' Core')}"
@@ -39,7 +35,7 @@ class Edition(enum.Enum):
 
 
 class Management(enum.Enum):
-    """A way to manage a machine from elsewhere; any of them may be on."""
+    """A remote management option. Each can be enabled independently."""
 
     MMC = "MMC"
     POWERSHELL = "PowerShell"
@@ -47,15 +43,17 @@ class Management(enum.Enum):
 
 
 def ways_named(words: str) -> tuple[Management, ...]:
-    """The ways that a text names, with commas between them; ValueError if it names another."""
+    """Parse a comma-separated list of management options. Raises ValueError for unknown ones."""
     found = {Management(word.strip()) for word in words.split(",") if word.strip()}
     return tuple(way for way in Management if way in found)
 
 
 @dataclass(frozen=True, slots=True)
 class Installation:
-    """`clustering`: the Failover Clustering feature is installed. `managed_by`: the ways that are
-    on, in the order of `Management`.
+    """The setup of one node.
+
+    `clustering` is true if the Failover Clustering feature is installed. `managed_by` lists the
+    enabled management options in the order of `Management`.
     """
 
     edition: Edition = Edition.HYPER_V_SERVER
@@ -63,7 +61,7 @@ class Installation:
     managed_by: tuple[Management, ...] = tuple(Management)
 
     def changed(self, clustering: bool | None, ways: Mapping[Management, bool]) -> "Installation":
-        """The same with or without the feature (None: as it is), and with these ways on or off."""
+        """Return a copy with the feature (None: unchanged) and the given management options set."""
         on = {way: way in self.managed_by for way in Management} | dict(ways)
         return replace(
             self,
@@ -73,4 +71,4 @@ class Installation:
 
 
 READY = Installation()
-"""What a lab's nodes have unless it is told otherwise: all that a cluster wants."""
+"""The default for lab nodes, which meets all clustering requirements."""

@@ -1,4 +1,4 @@
-"""How the pages of one migration travel: what whoever asks for it may choose."""
+"""The options that a user can set for the memory transfer of one migration."""
 
 import enum
 from dataclasses import dataclass
@@ -12,40 +12,42 @@ ZSTD_LEVELS = range(1, 20)
 
 
 class Compress(enum.Enum):
-    """Whether pages are packed before they travel."""
+    """Page compression mode."""
 
     OFF = "off"
     AUTO = "auto"
-    """On, off and up, by what the wire and the processors turn out to do."""
+    """Adapt compression and its level to the measured network and CPU throughput."""
 
     ZSTD = "zstd"
-    """Always, at `level`."""
+    """Always compress at `level`."""
 
 
 class Marking(enum.Enum):
-    """When a page that is sent stops counting as dirty."""
+    """When a page's dirty bit is cleared."""
 
     ROUND = "round"
-    """When the round starts: what is written before the page is sent is sent again."""
+    """At the start of the round. A page written before it is sent is sent again in the next one."""
 
     SENT = "sent"
-    """When it is sent."""
+    """When the page is sent."""
 
     PEEK = "peek"
-    """When the round starts; but a page that was written again since is left for the next round
-    (Clark et al., NSDI 2005).
+    """At the start of the round, but a page written again before it is sent is deferred to the next
+    round (Clark et al., NSDI 2005).
     """
 
 
 @dataclass(frozen=True, slots=True)
 class MigrationOptions:
-    """The choices; every default is what serves an idle wire best.
+    """Transfer options. The defaults suit an idle network.
 
-    `rate_bytes_per_s`: of all streams together, 0 for no limit. `downtime_s`: the pause to aim at,
-    0 for the node's own limit. `delta_bytes`: how much memory the source may spend on remembering
-    what it sent last, 0 for none. `kept`: pages that the target still has from an earlier stay are
-    not sent. `checked`: a checksum on every batch. `stripe`: with several streams, over as many
-    networks as answer. `encrypted`: by TLS, all that the two nodes tell each other.
+    - `rate_bytes_per_s`: limit for all streams together; 0 for none.
+    - `downtime_s`: target downtime; 0 for the node's own limit.
+    - `delta_bytes`: size of the source's cache for delta encoding; 0 disables it.
+    - `kept`: skip pages that the target has cached from an earlier run of the VM.
+    - `checked`: add a checksum to every batch.
+    - `stripe`: spread the streams over all reachable networks.
+    - `encrypted`: use TLS for all traffic between the two nodes.
     """
 
     streams: int = 1
@@ -61,9 +63,7 @@ class MigrationOptions:
     encrypted: bool = False
 
     def refuse(self) -> None:
-        """Raises `Refused` with the first choice that nobody can carry out, and what would be
-        right.
-        """
+        """Raise `Refused` for the first option that is out of range."""
         for name, least, most in (
             ("streams", 1, STREAMS_MAX),
             ("level", ZSTD_LEVELS[0], ZSTD_LEVELS[-1]),

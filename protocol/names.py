@@ -1,5 +1,6 @@
-"""The words that programs share. One word for one thing: see docs/concepts/architecture.md for the
-glossary.
+"""Identifiers, enums and value types shared by all programs.
+
+See docs/concepts/architecture.md for the glossary.
 """
 
 import enum
@@ -13,10 +14,10 @@ NodeName = NewType("NodeName", str)
 VmName = NewType("VmName", str)
 NetworkName = NewType("NetworkName", str)
 VolumeName = NewType("VolumeName", str)
-"""The folder of a shared volume under the root that all nodes have, such as `Volume1`."""
+"""A shared volume's folder name under the cluster-wide root, such as `Volume1`."""
 
 Incarnation = NewType("Incarnation", str)
-"""One life of one agent: never used twice, not even by the same node."""
+"""Identifies one run of one agent. Never reused, even by the same node."""
 
 NO_VOLUME = VolumeName("")
 
@@ -28,13 +29,14 @@ ViewNumber = NewType("ViewNumber", int)
 PAGE_BYTES = 4096
 
 POLICIES = ("2008r2", "downtime", "clark", "auto-converge", "ramp", "post-copy")
-"""How a migration may decide about its rounds; the first is the default. Numbers may follow the
-name after a colon; the name of a node's own plug-in has a dot in it.
+"""Built-in migration policies; the first is the default.
+
+Parameters may follow the name after a colon. Plug-in policies have a dot in their name.
 """
 
 
 class NodeState(enum.Enum):
-    """What the cluster makes of a node, as the cluster's administrator reads it."""
+    """A node's state as shown to the administrator."""
 
     UP = "Up"
     DOWN = "Down"
@@ -43,7 +45,7 @@ class NodeState(enum.Enum):
 
 
 class QuorumMode(enum.Enum):
-    """Whose votes decide whether the cluster may run: the four modes of 2008 R2."""
+    """The four quorum modes of Windows Server 2008 R2."""
 
     NODE_MAJORITY = "NodeMajority"
     NODE_AND_DISK = "NodeAndDiskMajority"
@@ -52,14 +54,14 @@ class QuorumMode(enum.Enum):
 
 
 class WitnessKind(enum.Enum):
-    """A disk witness keeps a copy of the cluster database, a file share witness only its index."""
+    """A disk witness stores a copy of the cluster database, a file share witness only its index."""
 
     DISK = "Disk"
     SHARE = "FileShare"
 
 
 class WitnessState(enum.Enum):
-    """How a node finds the witness of its vote configuration."""
+    """The witness as seen by one node. The values are part of the wire format."""
 
     UNKNOWN = "it has not been looked at yet"
     UNREACHABLE = "it cannot be read or written"
@@ -71,23 +73,23 @@ class WitnessState(enum.Enum):
 
 
 class Personality(enum.Enum):
-    """Whose rules the cluster follows; each has what those before it have."""
+    """The Windows release whose behaviour the cluster follows. Each extends the previous one."""
 
     R2008 = "2008r2"
     V2012 = "2012"
-    """Votes follow who is up; a node takes part in several migrations at once."""
+    """Adds dynamic quorum and concurrent migrations per node."""
 
     R2012 = "2012r2"
-    """The sum of votes is kept odd; disks are evened out."""
+    """Adds a dynamic witness, which keeps the vote total odd, and balancing of disk ownership."""
 
     def has(self, other: "Personality") -> bool:
-        """Whether what came with `other` is there."""
+        """Return whether this personality includes the features introduced with `other`."""
         ages = list(Personality)
         return ages.index(self) >= ages.index(other)
 
 
 class ResourceState(enum.Enum):
-    """The state of one resource of a group."""
+    """The state of one resource in a group."""
 
     ONLINE = "Online"
     OFFLINE = "Offline"
@@ -97,7 +99,7 @@ class ResourceState(enum.Enum):
 
 
 class GroupState(enum.Enum):
-    """The state of a group, which follows from the states of its resources."""
+    """The state of a group, derived from the states of its resources."""
 
     ONLINE = "Online"
     OFFLINE = "Offline"
@@ -107,8 +109,9 @@ class GroupState(enum.Enum):
 
 
 class Hold(enum.Flag):
-    """Why a guest may not run. It runs only while it has none; each is released only by what set
-    it.
+    """The reasons why a guest is paused, called holds in the API.
+
+    A guest runs only while no flag is set. Each flag is cleared only by the component that set it.
     """
 
     NONE = 0
@@ -119,7 +122,7 @@ class Hold(enum.Flag):
 
 
 class Fill(enum.Enum):
-    """What a new VM's memory holds before its guest's first step."""
+    """The initial content of a new VM's memory."""
 
     RANDOM = "random"
     FILES = "files"
@@ -128,7 +131,7 @@ class Fill(enum.Enum):
 
 
 class Verify(enum.Enum):
-    """How much of the memory is compared at the switch of a migration."""
+    """How much memory is compared between source and target at switchover."""
 
     OFF = "off"
     SAMPLED = "sampled"
@@ -136,7 +139,7 @@ class Verify(enum.Enum):
 
 
 class Priority(enum.Enum):
-    """Which of the migrations that wait begins first."""
+    """The order in which queued migrations start."""
 
     HIGH = "high"
     MEDIUM = "medium"
@@ -148,7 +151,7 @@ class Priority(enum.Enum):
 
 
 class Outcome(enum.Enum):
-    """How an attempt ended, for the people who asked for it."""
+    """The result of a migration attempt, as reported to the user."""
 
     COMPLETED = "completed"
     FAILED = "failed"
@@ -157,7 +160,7 @@ class Outcome(enum.Enum):
 
 
 class Decision(enum.Enum):
-    """The attempt's row in the store: open until exactly one compare-and-set wins."""
+    """The commit decision in the attempt's row. Open until exactly one compare-and-swap wins."""
 
     OPEN = "open"
     COMMITTED = "committed"
@@ -165,7 +168,7 @@ class Decision(enum.Enum):
 
 
 class Step(enum.Enum):
-    """The steps of a migration, by the names that events, faults, traces and docs use."""
+    """The steps of a migration. The values appear in events, fault triggers and traces."""
 
     REQUEST = "S1"
     ADMISSION = "S2"
@@ -184,7 +187,7 @@ class Step(enum.Enum):
 
     @property
     def description(self) -> str:
-        """What happens in this step. People read this; the number is for triggers and records."""
+        """The step in words, for users. The number is for triggers and records."""
         return _STEP_DESCRIPTIONS[self]
 
 
@@ -208,10 +211,10 @@ _STEP_DESCRIPTIONS = {
 
 @dataclass(frozen=True, slots=True)
 class Workload:
-    """What a guest does: `name` at `rate_bytes_per_s` dirtied over a working set of `set_bytes`.
+    """A guest workload: `name` dirties `rate_bytes_per_s` over a working set of `set_bytes`.
 
-    A rate, set or block of 0 means the workload's own default; `idle` ignores all. Guests with a
-    disk write it in blocks of `block_bytes`.
+    Guests with a disk write blocks of `block_bytes`. 0 selects the workload's default for any of
+    the three; `idle` ignores them all.
     """
 
     name: str
@@ -222,7 +225,7 @@ class Workload:
 
 @dataclass(frozen=True, slots=True)
 class VmDisk:
-    """A virtual disk: the file `path` on `volume`, which holds `size_bytes` for the guest."""
+    """A virtual disk of `size_bytes` (as the guest sees it), stored at `path` on `volume`."""
 
     volume: VolumeName
     path: str
@@ -231,8 +234,9 @@ class VmDisk:
 
 @dataclass(frozen=True, slots=True)
 class SavedState:
-    """The memory of a VM as its guest left it under `epoch`, in a file: in the VM's folder on its
-    volume or, if `node` is named, in that node's own.
+    """A reference to VM memory that was saved at `epoch`.
+
+    The file is in the VM's folder on its volume or, if `node` is set, in that node's local folder.
     """
 
     epoch: Epoch
@@ -241,12 +245,15 @@ class SavedState:
 
 @dataclass(frozen=True, slots=True)
 class VmSpec:
-    """All that makes a VM; `seed` determines what its memory is filled with and what its guest
-    writes. `home`: the volume of its configuration; empty for one that is not on shared storage.
-    `switch`: the virtual switch that it is on; empty for none. `address`: its own on that network,
-    where its clients find it; empty for none. `compatible`: it uses only what all processors of a
-    maker have. `processor`: what its guest was given when it last started; None: it never was.
-    `saved`: the memory with which its guest goes on when it starts; None: it starts anew.
+    """The complete definition of a VM.
+
+    - `seed`: determines the initial memory content and what the guest writes.
+    - `home`: the volume with its configuration; empty if it is not on shared storage.
+    - `switch`: its virtual switch; empty for none.
+    - `address`: its IP address on that network, to which clients connect; empty for none.
+    - `compatible`: processor compatibility mode, which exposes only features common to a vendor.
+    - `processor`: the processor that the guest was given at its last start; None if never started.
+    - `saved`: the saved state to resume from; None to boot.
     """
 
     memory_bytes: int
@@ -267,32 +274,30 @@ class VmSpec:
 
     @property
     def stays_empty(self) -> bool:
-        """Whether nothing is ever written into its memory once it has started anew."""
+        """Whether its memory stays all zero after a fresh boot."""
         return self.workload.name == "idle" and self.fill is Fill.ZERO
 
     @property
     def volumes(self) -> tuple[VolumeName, ...]:
-        """All volumes that it needs, each once."""
+        """The volumes that it needs, without duplicates."""
         named = (self.home, *(disk.volume for disk in self.disks))
         return tuple(dict.fromkeys(volume for volume in named if volume))
 
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """Where a node's agent is reached: one address for each network, the same ports on all of
-    them.
-    """
+    """How to reach a node's agent: one address per network, with the same ports on each."""
 
     addresses: tuple[tuple[NetworkName, str], ...]
     heartbeat_port: int
     migration_port: int
     csv_port: int = 0
-    """Where it serves the volumes that it owns; 0: it serves none."""
+    """The port on which it serves the volumes that it owns; 0 if it serves none."""
 
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """A node in a view, in one of its lives."""
+    """One incarnation of a node in a view."""
 
     node: NodeName
     incarnation: Incarnation
@@ -301,9 +306,9 @@ class Member:
 
 @dataclass(frozen=True, slots=True)
 class Witness:
-    """A voter that is no node: the folder `path`, which every node reaches by the same name.
+    """A quorum witness at `path`, which is the same on every node.
 
-    Its vote is carried by the node that holds it (docs/concepts/protocol.md, the witness).
+    The node that holds the witness casts its vote (see docs/concepts/protocol.md).
     """
 
     name: str
@@ -313,11 +318,11 @@ class Witness:
 
 @dataclass(frozen=True, slots=True)
 class VoteConfig:
-    """Who has how many votes.
+    """The assignment of quorum votes.
 
-    Configured nodes count whether they are up or down (2008 R2 is static); in disk-only mode no
-    node has any. A witness that is configured counts `witness_votes`, which is 1 but where a
-    dynamic witness has been taken out of the sum.
+    Configured nodes count whether they are up or down (quorum is static in 2008 R2). In disk-only
+    mode no node has a vote. A configured witness has `witness_votes`: 1, or 0 while a dynamic
+    witness is excluded.
     """
 
     index: int
@@ -326,7 +331,10 @@ class VoteConfig:
     witness: Witness | None = None
     witness_votes: int = 0
     forced: bool = False
-    """An operator has sworn that no other node runs: only these votes count until more return."""
+    """Quorum was forced: an operator confirmed that no other node runs.
+
+    Only these votes count until more nodes return.
+    """
 
     @property
     def total(self) -> int:
@@ -334,13 +342,13 @@ class VoteConfig:
 
     @property
     def needed(self) -> int:
-        """The least number of votes that is more than half of all."""
+        """The number of votes that makes a majority."""
         return self.total // 2 + 1
 
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """The numbered membership: who is in, in which life, and under which vote configuration."""
+    """A numbered membership: the member incarnations and the vote configuration."""
 
     number: ViewNumber
     members: tuple[Member, ...]
@@ -355,39 +363,39 @@ class View:
 
 @dataclass(frozen=True, slots=True)
 class Timing:
-    """The clocks that a cluster lives by. All agents of a cluster use the same values."""
+    """The cluster's timing parameters. All agents of a cluster use the same values."""
 
     delay_s: float = 1.0
-    """Between two heartbeats to one peer on one network (SameSubnetDelay)."""
+    """Interval between heartbeats to one peer on one network (SameSubnetDelay)."""
 
     threshold: int = 5
-    """Missed heartbeats that make a route down (SameSubnetThreshold)."""
+    """Number of missed heartbeats after which a route is down (SameSubnetThreshold)."""
 
     drift_rate: float = 0.005
-    """How far a clock's rate may be off; promises are waited out with this allowance."""
+    """Maximum clock rate error. Waits for lease grants to expire include this margin."""
 
     grace_s: float = 30.0
-    """How long the guests of a node without a lease stay paused before they are turned off."""
+    """How long guests stay paused on a node without a lease before they are turned off."""
 
     arbitration_max_s: float = 20.0
-    """How long a node tries to take the witness (QuorumArbitrationTimeMax)."""
+    """How long a node tries to acquire the witness (QuorumArbitrationTimeMax)."""
 
     @property
     def support_s(self) -> float:
-        """How long one promise of support lasts (L)."""
+        """The duration of one lease grant (L)."""
         return self.delay_s * self.threshold
 
     @property
     def outlast_s(self) -> float:
-        """How long one waits on one's own clock to be sure that a promise of L ran out on any
-        other.
+        """The local wait after which a grant of L has expired on every other clock, despite
+        drift.
         """
         return self.support_s * (1 + self.drift_rate) / (1 - self.drift_rate)
 
     @property
     def witness_hold_s(self) -> float:
-        """How long the witness stays its holder's after the last renewal was begun.
+        """How long the holder keeps the witness after starting its last renewal.
 
-        One promise, and two renewals that may fail in between.
+        Covers one lease grant and two failed renewals.
         """
         return self.support_s + 2 * self.delay_s

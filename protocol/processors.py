@@ -1,13 +1,11 @@
-"""Processors that nodes can have: of both makers, each generation from the first that 2008 R2 could
-make a hypervisor's.
-"""
+"""Intel and AMD processor models for nodes, from the first generation that runs Hyper-V 2008 R2."""
 
 import enum
 from dataclasses import dataclass
 
 
 class Maker(enum.Enum):
-    """No running guest goes from one to the other."""
+    """The processor vendor. A running guest cannot move between vendors."""
 
     INTEL = "Intel"
     AMD = "AMD"
@@ -15,8 +13,10 @@ class Maker(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class Processor:
-    """What a node has, or what of it a guest was given. `family` and `model` are the numbers that
-    CPUID tells; `features` are flags as Linux names them, sorted, without those that all x64 has.
+    """A node's processor, or the subset of it that is exposed to a guest.
+
+    `family` and `model` are the CPUID values. `features` are sorted Linux flag names, excluding
+    those common to all x64 processors.
     """
 
     name: str
@@ -27,7 +27,7 @@ class Processor:
 
 
 def _generations(maker: Maker, *steps: tuple[str, int, int, str]) -> tuple[Processor, ...]:
-    """Each step says what came with it; what has a minus went."""
+    """Build successive generations. Each step lists added features, and removed ones with `-`."""
     has, found = set[str](), []
     for name, family, model, changes in steps:
         for word in changes.split():
@@ -65,7 +65,7 @@ PROCESSORS = {
         ),
     )
 }
-"""By name, the older generations of a maker first."""
+"""Processors by name, oldest first for each vendor."""
 
 USUAL = PROCESSORS["Xeon 5500"]
-"""What a node has that is told nothing else: of the year of 2008 R2."""
+"""The default for nodes, contemporary with Windows Server 2008 R2."""

@@ -1,28 +1,28 @@
-"""One end of a client's connection that is carried over cables, of which each may break.
+"""A reliable byte stream for one proxied client connection, which survives tunnel reconnects.
 
-Both ends are alike. What an end says it keeps until the other has heard it; what has come and
-nobody here has taken is forgotten with the cable, since it comes again. The end of what is said
-counts as a byte, so it is kept and said again as well.
+The two ends are symmetric. Each buffers its outgoing bytes until the peer acknowledges them.
+Received bytes that were not read yet are discarded when the tunnel breaks, because the peer
+retransmits them. As in TCP, the end of the stream counts as one byte and is retransmitted too.
 """
 
 from protocol.errors import BadFrame
 from protocol.messages.cables import Carried
 
 WINDOW_BYTES = 64 * 1024
-"""So much may be under way each way of one connection."""
+"""Maximum unacknowledged bytes per connection and direction."""
 
 PIECE_BYTES = 16 * 1024
 UNTOLD_BYTES_MAX = 1024
-"""What has been heard is told along with the next answer, or when it is more than this."""
+"""Acknowledgements ride on the next data, unless more than this many bytes are unacknowledged."""
 
 CLIENTS_MAX = 2048
-"""So many the relay lets in for one VM. The guest sends away those for whom it has no place."""
+"""Maximum clients that the relay accepts per VM. The guest closes those that it has no slot for."""
 
 _PORT_BITS = 16
 
 
 def numbered(nth: int, port: int) -> int:
-    """The number of the `nth` client, which came to `port`: so both ends know that."""
+    """Return the id of the `nth` client. It encodes the VM port that the client connected to."""
     return nth << _PORT_BITS | port
 
 
@@ -31,7 +31,7 @@ def port_of(client: int) -> int:
 
 
 class End:
-    """What one side of the cable knows of one client's connection."""
+    """The state of one client connection at one end of the tunnel."""
 
     def __init__(
         self,
@@ -44,10 +44,10 @@ class End:
         is_deaf: bool = False,
     ) -> None:
         self.heard = heard
-        """How many bytes of the other end have been taken here."""
+        """Number of bytes from the peer that were read here."""
 
         self.first = first
-        """How many of ours the other end has heard; `unheard` are those behind them."""
+        """Stream offset of the first unacknowledged outgoing byte."""
 
         self.has_ended, self.has_heard_all, self.is_deaf = has_ended, has_heard_all, is_deaf
         self._unheard = bytearray(unheard)
@@ -56,7 +56,7 @@ class End:
         self._unread = bytearray()
         self._ends = False
 
-    # ---- for who is here
+    # ---- application side
 
     @property
     def unheard(self) -> bytes:
@@ -64,7 +64,7 @@ class End:
 
     @property
     def room_bytes(self) -> int:
-        """How much may be said before the other end has heard more."""
+        """Free space in the send window."""
         return WINDOW_BYTES - len(self._unheard)
 
     @property
@@ -73,12 +73,12 @@ class End:
 
     @property
     def is_new(self) -> bool:
-        """Nothing of it was heard at either end."""
+        """Whether no byte has been read here or acknowledged by the peer."""
         return not (self.heard or self.first)
 
     @property
     def is_over(self) -> bool:
-        """Both ends have heard all, and know it."""
+        """Whether both directions have ended and are acknowledged."""
         return (
             self.has_ended and self.has_heard_all and not self._unheard and self._told == self.heard
         )
@@ -88,19 +88,19 @@ class End:
             self._unheard += data
 
     def end(self) -> None:
-        """Nothing more will be said here."""
+        """Close the outgoing direction."""
         if not self.has_ended:
             self._unheard += b"\0"
             self.has_ended = True
 
     def leave(self) -> None:
-        """Nobody is here any more: whatever still comes is heard by nobody."""
+        """Close the outgoing direction, and discard all further incoming data."""
         self.end()
         self.is_deaf = True
         self._hear_out()
 
     def hear(self, most: int) -> bytes | None:
-        """What came, None if nothing did, nothing at the end."""
+        """Read up to `max_bytes`. Return None if no data is available, and b"" at end of stream."""
         if self._unread:
             data = bytes(self._unread[:most])
             del self._unread[:most]
@@ -117,15 +117,18 @@ class End:
         while self.hear(WINDOW_BYTES):
             pass
 
-    # ---- for the cable
+    # ---- tunnel side
 
     def cut(self) -> None:
-        """What came and was not heard comes again over the next cable."""
+        """Discard unread data. The peer retransmits it over the next tunnel."""
         self._unread.clear()
         self._ends = self.has_heard_all
 
     def resume(self, heard: int) -> bool:
-        """Go on over a new cable behind what the other end has heard; False if it cannot be."""
+        """Resume on a new tunnel from the peer's acknowledged offset.
+
+        Return False if it is invalid.
+        """
         if not 0 <= heard - self.first <= len(self._unheard):
             return False
         self.cut()
@@ -134,7 +137,7 @@ class End:
         return True
 
     def next(self, client: int) -> Carried | None:
-        """What is to be said over the cable now, until there is nothing."""
+        """Return the next segment or acknowledgement to send, or None if nothing is due."""
         start = self._sent - self.first
         most = min(PIECE_BYTES, WINDOW_BYTES - start)
         data = bytes(self._unheard[start : start + most])
@@ -146,16 +149,18 @@ class End:
         return Carried(client, at, self.heard, data[:-1] if is_last else data, is_last)
 
     def arrived(self, said: Carried) -> None:
-        """BadFrame if the other end does not keep to what both have counted."""
+        """Process a segment. Raises BadFrame if it violates the offsets or the window."""
         if not self.first <= said.heard <= self._sent:
-            raise BadFrame(f"client {said.client}: so much was not said that was heard")
+            raise BadFrame(
+                f"client {said.client}: acknowledgement is outside the range of sent bytes"
+            )
         self._trim(said.heard)
         came = self.heard + len(self._unread) + (self._ends and not self.has_heard_all)
         is_more = bool(said.data) or said.is_last
         if said.at != came or (is_more and self._ends):
-            raise BadFrame(f"client {said.client}: byte {came} is next, not {said.at}")
+            raise BadFrame(f"client {said.client}: expected byte {came}, got {said.at}")
         if len(self._unread) + len(said.data) > WINDOW_BYTES:
-            raise BadFrame(f"client {said.client}: more is under way than there is room for")
+            raise BadFrame(f"client {said.client}: receive window exceeded")
         self._unread += said.data
         self._ends = self._ends or said.is_last
         if self.is_deaf:

@@ -1,10 +1,11 @@
-"""How a value of a type looks on the wire: plain lists, texts and numbers, by its type hints.
+"""The wire schema: serialisers built from type hints, producing plain lists, strings and numbers.
 
-A shape is made once for each type when a program starts, so that a message costs a few function
-calls and nothing is looked up. Both directions are equally strict: what a receiver would refuse,
-a sender refuses to send. Dataclasses become lists of their fields in order; a union of dataclasses
-begins with the name of the one it is. A field that came with version n says so:
-`field(default=..., metadata={"since": n})`, and a frame of an older version goes without it.
+Serialisers are built once per type at import, so encoding needs no reflection. Both directions
+validate equally: a sender refuses what a receiver would reject.
+
+A dataclass becomes the list of its fields in order. Messages and members of a union of dataclasses
+are prefixed with their tag (see `wire_tag`). A field added in protocol version n is declared as
+`field(default=..., metadata={"since": n})` and is omitted from frames of older versions.
 """
 
 import dataclasses
@@ -16,45 +17,57 @@ from collections.abc import Callable
 from typing import Any, NamedTuple, NewType, NoReturn
 
 from protocol.errors import BadFrame
+from protocol.units import plural
 
 INT_MAX = 2**63 - 1
 INT_MIN = -(2**63)
 NUMBER_MAX = 2**53
-"""Of terms, views, epochs and attempts, which are types of their own: far from where an int of 64
-bits ends, so that a number that follows one from the wire can always be sent.
+"""Limit for integer NewTypes (terms, views, epochs, attempts).
+
+Far below the int64 limit, so that the successor of any received value can still be sent.
 """
 
 STRING_CHARS_MAX = 4096
 BYTES_MAX = 64 * 1024
 ITEMS_MAX = 4096
-"""Of one tuple. With msgpack's own limit of nesting it bounds what a hostile frame costs."""
+"""Maximum tuple length. Together with msgpack's nesting limit it bounds the cost of a frame."""
 
 Turn = Callable[[Any], Any]
 
 
 class Shape(NamedTuple):
-    """The two ways of a type: `pack` makes plain data, `unpack` checks it and turns it back."""
+    """Converters for one type: `pack` produces plain data, `unpack` validates and restores it."""
 
     pack: Turn
     unpack: Turn
 
 
+def wire_tag(kind: type) -> str:
+    """Return the tag that identifies the dataclass `kind` on the wire.
+
+    It defaults to the class name. A renamed class keeps its released tag by declaring
+    `wire_tag: ClassVar[str] = "OldName"`. The tag is not inherited by subclasses.
+    """
+    tag: str = vars(kind).get("wire_tag", kind.__name__)
+    return tag
+
+
 def _misfit(wanted: str, got: object) -> NoReturn:
-    # Names the type and not the value, which may be long, secret or unprintable.
-    raise BadFrame(f"{wanted} is wanted, not {type(got).__name__}")
+    # Report the type only: the value may be long, secret or unprintable.
+    raise BadFrame(f"expected {wanted}, got {type(got).__name__}")
 
 
 def _int(value: Any) -> Any:
-    if type(value) is not int:  # a bool is an int to isinstance, but not to us
+    if type(value) is not int:  # isinstance would accept a bool
         _misfit("an int", value)
     if not INT_MIN <= value <= INT_MAX:
-        raise BadFrame("an int of 64 bits with a sign is wanted, not a longer one")
+        raise BadFrame("expected a signed 64-bit int, got a larger one")
     return value
 
 
 def _number(value: Any) -> Any:
     if not 0 <= _int(value) <= NUMBER_MAX:
-        raise BadFrame(f"a number from 0 to {NUMBER_MAX} is wanted")
+        raise BadFrame(f"expected a number from 0 to {NUMBER_MAX}")
     return value
 
 
@@ -64,7 +77,7 @@ def _float(value: Any) -> Any:
     elif type(value) is not float:
         _misfit("a float", value)
     if not math.isfinite(value):
-        raise BadFrame("a finite float is wanted, not infinity or NaN")
+        raise BadFrame("expected a finite float, got infinity or NaN")
     return value
 
 
@@ -72,7 +85,7 @@ def _str(value: Any) -> Any:
     if type(value) is not str:
         _misfit("a str", value)
     if len(value) > STRING_CHARS_MAX:
-        raise BadFrame(f"a str has at most {STRING_CHARS_MAX} characters, not {len(value)}")
+        raise BadFrame(f"expected at most {STRING_CHARS_MAX} characters, got {len(value)}")
     return value
 
 
@@ -80,7 +93,7 @@ def _bytes(value: Any) -> Any:
     if type(value) is not bytes:
         _misfit("bytes", value)
     if len(value) > BYTES_MAX:
-        raise BadFrame(f"a field has at most {BYTES_MAX} bytes, not {len(value)}")
+        raise BadFrame(f"expected at most {BYTES_MAX} bytes, got {len(value)}")
     return value
 
 
@@ -116,7 +129,7 @@ def _flag(kind: type[enum.Flag]) -> Shape:
 
     def unpack(plain: Any) -> Any:
         if type(plain) is not int or plain & ~every:
-            raise BadFrame(f"a sum of flags of {kind.__name__} is wanted")
+            raise BadFrame(f"expected a combination of {kind.__name__} flags")
         return kind(plain)
 
     return Shape(pack, unpack)
@@ -131,7 +144,7 @@ def _enum(kind: type[enum.Enum]) -> Shape:
     def unpack(plain: Any) -> Any:
         member = by_value.get((type(plain), plain)) if type(plain) in (str, int) else None
         if member is None:
-            raise BadFrame(f"a value of {kind.__name__} is wanted")
+            raise BadFrame(f"expected a value of {kind.__name__}")
         return member
 
     return Shape(pack, unpack)
@@ -152,7 +165,7 @@ def _sequence(item: Shape) -> Shape:
         if type(values) is not kind:
             _misfit(f"a {kind.__name__}", values)
         if len(values) > ITEMS_MAX:
-            raise BadFrame(f"a tuple has at most {ITEMS_MAX} items, not {len(values)}")
+            raise BadFrame(f"expected at most {ITEMS_MAX} items, got {len(values)}")
         return [one(value) for value in values]
 
     return Shape(
@@ -175,25 +188,27 @@ def _fixed(items: tuple[Shape, ...]) -> Shape:
 
 
 class Shapes:
-    """The shapes of all types as one protocol version has them."""
+    """Builds and caches the serialisers of one protocol version."""
 
     def __init__(self, version: int) -> None:
         self.version = version
         self._made: dict[Any, Shape] = {}
 
     def of(self, hint: Any) -> Shape:
-        """The shape of `hint`; one that cannot travel is a `TypeError`: our bug, seen at import."""
+        """Return the serialiser for `hint`. Raises TypeError if the type is not supported."""
         if hint not in self._made:
             self._made[hint] = self._make(hint)
         return self._made[hint]
 
     def tagged(self, kinds: tuple[type, ...]) -> tuple[dict[type, Turn], dict[str, Turn]]:
-        """For a choice among dataclasses: how to pack by type, and how to unpack by name."""
-        assert len({kind.__name__ for kind in kinds}) == len(kinds), "two dataclasses share a name"
+        """Return the packers by class and the unpackers by wire tag for a union of dataclasses."""
+        assert len({wire_tag(kind) for kind in kinds}) == len(kinds), (
+            "two dataclasses share a wire tag"
+        )
         made = {kind: self._fields(kind, tag=True) for kind in kinds}
         return (
             {kind: shape.pack for kind, shape in made.items()},
-            {kind.__name__: shape.unpack for kind, shape in made.items()},
+            {wire_tag(kind): shape.unpack for kind, shape in made.items()},
         )
 
     def _make(self, hint: Any) -> Shape:
@@ -216,14 +231,14 @@ class Shapes:
                 return _fixed(tuple(self.of(item) for item in items))
             case ((types.UnionType | typing.Union), members):
                 return self._union(members)
-        raise TypeError(f"{hint} cannot go over the wire: see protocol/schema.py for what can")
+        raise TypeError(f"{hint} cannot be serialised: see protocol/schema.py for supported types")
 
     def _union(self, members: tuple[Any, ...]) -> Shape:
         kinds = tuple(member for member in members if member is not types.NoneType)
         if len(kinds) == 1:
             return _optional(self.of(kinds[0]))
         if not all(dataclasses.is_dataclass(kind) for kind in kinds):
-            raise TypeError(f"{members}: only dataclasses can be told apart in a union")
+            raise TypeError(f"{members}: a union may contain only dataclasses")
         packs, unpacks = self.tagged(kinds)
 
         def pack(value: Any) -> Any:
@@ -235,7 +250,7 @@ class Shapes:
             name = plain[0] if type(plain) is list and plain else None
             if type(name) is str and (turn := unpacks.get(name)):
                 return turn(plain)
-            raise BadFrame(f"one of {', '.join(unpacks)} is wanted")
+            raise BadFrame(f"expected one of {', '.join(unpacks)}")
 
         shape = Shape(pack, unpack)
         return shape if len(kinds) == len(members) else _optional(shape)
@@ -249,10 +264,12 @@ class Shapes:
         ]
         for field in dataclasses.fields(kind):
             has_default = field.default is not dataclasses.MISSING
-            assert field.name in names or has_default, f"a later {field.name} needs a default"
+            assert field.name in names or has_default, (
+                f"{field.name} was added later and needs a default"
+            )
         packs = [(name, self.of(hints[name]).pack) for name in names]
         unpacks = [(name, self.of(hints[name]).unpack) for name in names]
-        head = [kind.__name__] if tag else []
+        head = [wire_tag(kind)] if tag else []
         skip, length = len(head), len(head) + len(names)
 
         def pack(value: Any) -> Any:
@@ -268,7 +285,7 @@ class Shapes:
 
         def unpack(plain: Any) -> Any:
             if type(plain) is not list or len(plain) != length:
-                raise BadFrame(f"{kind.__name__} has {len(names)} fields, this has others")
+                raise BadFrame(f"expected the {plural(len(names), 'field')} of {kind.__name__}")
             values: dict[str, Any] = {}
             try:
                 for name, turn in unpacks:
@@ -277,7 +294,7 @@ class Shapes:
                 raise BadFrame(f"{kind.__name__}.{names[len(values)]}: {exc}") from None
             try:
                 return kind(**values)
-            except ValueError as exc:  # the type's own rules, checked at birth
+            except ValueError as exc:  # validation in __post_init__
                 raise BadFrame(f"{kind.__name__}: {exc}") from None
 
         return Shape(pack, unpack)

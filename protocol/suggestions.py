@@ -1,12 +1,13 @@
-"""Names that nothing has, and what was probably meant."""
+""" "Did you mean" suggestions for unknown names."""
 
 import difflib
 from collections.abc import Iterable
 
 
 def nearest(name: str, known: Iterable[str]) -> str | None:
-    """The one of `known` that `name` may be a slip for, in any case of letters; None if several may
-    be as well: node9 is as near to node1 as to node2.
+    """Return the closest match in `known`, ignoring case.
+
+    Returns None if nothing is close or there is a tie: node9 is as close to node1 as to node2.
     """
     by_lower = {one.lower(): one for one in known}
     near = difflib.get_close_matches(name.lower(), by_lower, n=2)
@@ -15,7 +16,7 @@ def nearest(name: str, known: Iterable[str]) -> str | None:
 
 
 def unknown(thing: str, name: str, known: Iterable[str], otherwise: str) -> str:
-    """Says that no such `thing` has this name; `otherwise` is advice where no other is near."""
+    """Return the error message for an unknown name, with a suggestion or else `fallback_hint`."""
     near = nearest(name, known)
     hint = f"did you mean {near!r}?" if near else f"{otherwise}."
     return f"There is no {thing} {name!r}: {hint}"

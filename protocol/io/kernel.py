@@ -1,5 +1,7 @@
-"""Calls of Linux that `os` and `signal` have only where Python was built with a new
-enough C library; conda-forge's was not.
+"""Linux system calls through ctypes.
+
+`os` and `signal` provide these only if Python was built against a recent C library, which conda
+builds may not be.
 """
 
 import ctypes
@@ -7,25 +9,26 @@ import os
 
 _CLOSE_ON_EXEC = 1
 _SEND_SIGNAL, _OPEN = 424, 434
-"""System calls; the same on every architecture."""
+"""System call numbers, identical on all architectures."""
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
 def memfd_create(name: str) -> int:
-    """A file in memory, which no program inherits that is executed."""
+    """Create an anonymous in-memory file with close-on-exec set."""
     return _done(_libc.memfd_create(name.encode(), _CLOSE_ON_EXEC))
 
 
 def pidfd_open(pid: int) -> int:
-    """A handle of a process, which never means a later one of the same pid; readable once it has
-    ended. ProcessLookupError if there is none.
+    """Open a process handle that is safe against pid reuse and becomes readable on exit.
+
+    Raises ProcessLookupError if the process does not exist.
     """
     return _done(_libc.syscall(_OPEN, pid, 0))
 
 
 def pidfd_send_signal(pidfd: int, number: int) -> None:
-    """ProcessLookupError if the process has ended."""
+    """Send a signal. Raises ProcessLookupError if the process has exited."""
     _done(_libc.syscall(_SEND_SIGNAL, pidfd, number, None, 0))
 
 

@@ -1,4 +1,4 @@
-"""A TCP connection that carries messages: the only place where the network's errors become ours."""
+"""Message links over TCP. Socket errors are translated to `PeerUnreachable` here."""
 
 import asyncio
 import contextlib
@@ -16,39 +16,41 @@ from protocol.messages import Message
 READ_BYTES = 16 * 1024
 
 MESSAGES_PER_TURN = 32
-"""After so many the other tasks of the loop get theirs, however fast a peer talks or listens."""
+"""Yield to the event loop after this many messages, so that a fast peer cannot starve other
+tasks.
+"""
 
 SEND_QUEUE_BYTES_MAX = 256 * 1024
-"""A peer that leaves more than this unread makes `send` wait; its timeout ends the link."""
+"""`send` blocks while more than this is buffered. If it times out, the link is closed."""
 
 POSTED_BYTES_MAX = 16 * 1024
-"""While so much is unread, what is said waits: a peer that reads nothing is then noticed."""
+"""`try_send` fails while more than this is buffered, so that `send` can detect a stalled peer."""
 
 SEND_TIMEOUT_S = 5.0
 
 SILENCE_S = 10.0
-"""How long the kernel lets sent bytes, or an idle link's probes, go unacknowledged."""
+"""How long sent data or keepalive probes may go unacknowledged (TCP_USER_TIMEOUT)."""
 
 LINKS_MAX = 1024
-"""More connections than this at once are closed unheard: a flood must not eat the descriptors."""
+"""Connections beyond this number are dropped, so that a flood cannot exhaust file descriptors."""
 
 
 @contextlib.contextmanager
 def link_to(peer: str) -> Iterator[None]:
-    """The one place where the network's errors turn into ours."""
+    """Translate socket errors and timeouts into `PeerUnreachable`."""
     try:
         yield
     except TimeoutError as exc:
-        raise PeerUnreachable(f"{peer} did not answer in time") from exc
-    except (OSError, EOFError, UnicodeError) as exc:  # the last: of a host name that cannot be one
-        raise PeerUnreachable(f"the link to {peer} broke: {exc}") from exc
+        raise PeerUnreachable(f"{peer} did not respond in time") from exc
+    except (OSError, EOFError, UnicodeError) as exc:  # UnicodeError: invalid host name
+        raise PeerUnreachable(f"the link to {peer} failed: {exc}") from exc
 
 
 class Link:
-    """One end of a connection. Any task may send; one task receives.
+    """One end of a message connection. Any task may send; only one may receive.
 
-    The first error ends the link for good: what was sent before it may or may not have arrived.
-    ConnectionResetError if the peer is gone again already.
+    The first error closes the link permanently, and earlier messages may or may not have arrived.
+    The constructor raises ConnectionResetError if the peer has already disconnected.
     """
 
     def __init__(
@@ -61,11 +63,11 @@ class Link:
         remote = writer.get_extra_info("peername")
         if remote is None:
             writer.transport.abort()
-            raise ConnectionResetError("it ended at once")
+            raise ConnectionResetError("the peer disconnected immediately")
         self.remote: tuple[str, int] = remote[:2]
         self.local: tuple[str, int] = writer.get_extra_info("sockname")[:2]
         self.peer = peer or f"{self.remote[0]}:{self.remote[1]}"
-        """Who is there, for errors and logs; set it once the peer has said its name."""
+        """The peer's name for errors and logs. Update it once the peer has identified itself."""
         self.send_timeout_s = send_timeout_s
         self._reader = reader
         self._writer = writer
@@ -77,9 +79,9 @@ class Link:
         writer.transport.set_write_buffer_limits(high=SEND_QUEUE_BYTES_MAX)
 
     def post(self, message: Message) -> bool:
-        """Hand `message` over at once; False if that must wait, or fail: then `send` it.
+        """Write `message` without blocking. If this returns False, use `send` to wait or raise.
 
-        Only for who sends nothing else meanwhile, for it overtakes a `send` that waits.
+        Do not call it while a `send` is pending, because it would overtake that message.
         """
         if self._writer.is_closing():
             return False
@@ -93,13 +95,13 @@ class Link:
         return True
 
     async def send(self, message: Message) -> None:
-        """Hand `message` over to be sent, in the order of the calls; not a word on its arrival."""
+        """Queue `message`, preserving call order. Returning does not imply delivery."""
         frame = encode_frame(message)
         try:
             with link_to(self.peer):
                 async with asyncio.timeout(self.send_timeout_s), self._turn:
                     if self._writer.is_closing():
-                        raise ConnectionResetError("it is closed")
+                        raise ConnectionResetError("the connection is closed")
                     self._writer.write(frame)
                     await self._writer.drain()
                     await self._let_others()
@@ -108,21 +110,24 @@ class Link:
             raise
 
     async def receive(self) -> Message:
-        """The next message, however long it takes. `PeerUnreachable` at the end of the stream."""
+        """Wait for the next message, without a timeout.
+
+        Raises `PeerUnreachable` at end of stream.
+        """
         message = await self._next()
         if message is None:
             raise PeerUnreachable(f"{self.peer} closed the link")
         return message
 
     async def peek(self) -> Message | None:
-        """The next message, which stays to be received; None at the end of the stream."""
+        """Return the next message without consuming it, or None at end of stream."""
         message = await self._next()
         if message is not None:
             self._received.appendleft(message)
         return message
 
     def __aiter__(self) -> Self:
-        """All messages until the peer, or `close`, ends the link between two of them."""
+        """Iterate over messages until either side closes the link at a frame boundary."""
         return self
 
     async def __anext__(self) -> Message:
@@ -132,7 +137,7 @@ class Link:
         return message
 
     async def close(self) -> None:
-        """Send what waits, within the send timeout, and end the link. May be repeated."""
+        """Flush buffered data within the send timeout and close the link. Idempotent."""
         if self._closing:
             return
         self._closing = True
@@ -140,7 +145,7 @@ class Link:
         try:
             async with asyncio.timeout(self.send_timeout_s):
                 await self._writer.wait_closed()
-        except OSError:  # TimeoutError is one of them
+        except OSError:  # includes TimeoutError
             self._abort()
         except asyncio.CancelledError:
             self._abort()
@@ -155,7 +160,7 @@ class Link:
     async def _next(self) -> Message | None:
         try:
             while not self._received:
-                self._received.extend(self._frames.feed(b""))  # raises what an earlier slice hid
+                self._received.extend(self._frames.feed(b""))  # raises a deferred error
                 with link_to(self.peer):
                     data = await self._reader.read(READ_BYTES)
                 if not data:
@@ -165,14 +170,14 @@ class Link:
             await self._let_others()
         except FrameTruncated as exc:
             self._abort()
-            raise PeerUnreachable(f"the link to {self.peer} broke: {exc}") from exc
+            raise PeerUnreachable(f"the link to {self.peer} failed: {exc}") from exc
         except (PeerUnreachable, ProtocolError):
             self._abort()
             raise
         return self._received.popleft()
 
     async def _let_others(self) -> None:
-        # Neither a read nor a drain gives way while there is something to read or room to write.
+        # Neither read nor drain yields while data or buffer space is available.
         self._since_turn += 1
         if self._since_turn >= MESSAGES_PER_TURN:
             self._since_turn = 0
@@ -191,7 +196,7 @@ async def open_link(
     peer: str | None = None,
     send_timeout_s: float = SEND_TIMEOUT_S,
 ) -> Link:
-    """Connect within `timeout_s`, from `local_addr` if one is given: that chooses the network."""
+    """Connect within `timeout_s`. Binding to `local_addr` selects the network."""
     loop = asyncio.get_running_loop()
     name = peer or f"{host}:{port}"
     _check_port(port, least=1)
@@ -205,8 +210,8 @@ async def open_link(
                     sock.bind((local_addr, 0))
                 await loop.sock_connect(sock, address)
                 if sock.getsockname() == sock.getpeername():
-                    # Without a listener, a connection from the very port that it wants is its own.
-                    raise ConnectionRefusedError("nobody listens")
+                    # TCP self-connect: no listener, and the ephemeral port equals the target.
+                    raise ConnectionRefusedError("connection refused")
                 reader, writer = await asyncio.open_connection(sock=sock)
             except BaseException:
                 sock.close()
@@ -215,7 +220,7 @@ async def open_link(
 
 
 class LinkServer:
-    """Accepts links and runs `on_link` for each, in a task that it ends when it closes."""
+    """Accepts links and runs `on_link` for each in a task that is cancelled on `close`."""
 
     def __init__(self, on_link: Callable[[Link], Awaitable[None]], links_max: int) -> None:
         self._on_link = on_link
@@ -230,7 +235,7 @@ class LinkServer:
         self._server = await asyncio.start_server(self._accepted, sock=sock)
 
     async def close(self) -> None:
-        """Stop listening, end every link and its task. May be repeated."""
+        """Stop listening, and close all links and their tasks. Idempotent."""
         if self._server is not None:
             self._server.close()
         tasks = [task for task in self._tasks if task is not asyncio.current_task()]
@@ -258,7 +263,7 @@ class LinkServer:
 
     async def _serve(self, link: Link) -> None:
         try:
-            # A peer that leaves or talks nonsense ends its own link and nothing else.
+            # A disconnect or protocol error ends only this link.
             with contextlib.suppress(PeerUnreachable, ProtocolError):
                 await self._on_link(link)
         finally:
@@ -268,7 +273,7 @@ class LinkServer:
         self._tasks.discard(task)
         if not task.cancelled() and (fault := task.exception()) is not None:
             task.get_loop().call_exception_handler(
-                {"message": "serving a link failed", "exception": fault, "task": task}
+                {"message": "link handler failed", "exception": fault, "task": task}
             )
 
 
@@ -279,16 +284,16 @@ async def serve_links(
     *,
     links_max: int = LINKS_MAX,
 ) -> LinkServer:
-    """Listen on one address; port 0 takes a free one, which `LinkServer.port` tells."""
+    """Listen on one specific address. Port 0 picks a free port; see `LinkServer.port`."""
     loop = asyncio.get_running_loop()
     _check_port(port, least=0)
     try:
         found = await loop.getaddrinfo(host or "0.0.0.0", port, type=socket.SOCK_STREAM)
     except (OSError, UnicodeError) as exc:
-        raise Refused(f"cannot listen on {host!r}: it is no address of this machine") from exc
+        raise Refused(f"cannot listen on {host!r}: not an address of this machine") from exc
     family, _, _, _, address = found[0]
     if _is_everywhere(str(address[0])):
-        raise Refused(f"will not listen on {host!r}, which is every address: name one of a network")
+        raise Refused(f"refusing to listen on wildcard address {host!r}: specify one address")
     sock = _tcp_socket(family)
     try:
         sock.bind(address)
@@ -302,18 +307,18 @@ async def serve_links(
 
 def _check_port(port: int, least: int) -> None:
     if not least <= port <= 65535:
-        raise Refused(f"{port} is no port: {least} to 65535 are")
+        raise Refused(f"invalid port {port}: expected {least} to 65535")
 
 
 def _is_everywhere(address: str) -> bool:
-    """Whether binding to `address` would listen on all networks, the operators' included."""
+    """Return whether `address` is a wildcard, which would expose the port on all networks."""
     parsed = ipaddress.ip_address(address.partition("%")[0])
     mapped = parsed.ipv4_mapped if isinstance(parsed, ipaddress.IPv6Address) else None
     return (mapped or parsed).is_unspecified
 
 
 def _tcp_socket(family: int) -> socket.socket:
-    """A socket that notices a silent peer. What a listening one is told, accepted ones inherit."""
+    """Create a socket with keepalive and a user timeout. Accepted sockets inherit the options."""
     sock = socket.socket(family, socket.SOCK_STREAM)
     sock.setblocking(False)
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)

@@ -1,4 +1,4 @@
-"""What is to be said over one link, in order: at once while nothing waits, and else in its turn."""
+"""An ordered send queue for one link, with a fast path while the queue is empty."""
 
 import asyncio
 from typing import Generic, TypeVar
@@ -10,9 +10,9 @@ M = TypeVar("M", bound=Message)
 
 
 class Outbox(Generic[M]):
-    """`say` from the link's own loop, and have `sent` run beside it.
+    """Call `put` from the link's event loop, and keep `run` running in a task.
 
-    A word that need not wait is on its way when `say` returns: no other task has to wake for it.
+    If nothing is queued, `put` writes the message immediately, without waking another task.
     """
 
     def __init__(self, link: Link) -> None:
@@ -21,7 +21,7 @@ class Outbox(Generic[M]):
         self._unsent = 0
 
     def __len__(self) -> int:
-        """How many wait."""
+        """Return the number of queued messages."""
         return self._waiting.qsize()
 
     def say(self, message: M) -> None:
@@ -31,11 +31,11 @@ class Outbox(Generic[M]):
         self._waiting.put_nowait(message)
 
     def end(self) -> None:
-        """Once all that waits is sent, `sent` returns."""
+        """Make `run` return once all queued messages are sent."""
         self._waiting.put_nowait(None)
 
     async def sent(self) -> None:
-        """Send what waits, until `end`; raises what `Link.send` does."""
+        """Send queued messages until `close`. Raises the same errors as `Link.send`."""
         while (message := await self._waiting.get()) is not None:
             await self._link.send(message)
             self._unsent -= 1

@@ -1,8 +1,7 @@
-"""For the few milliseconds in which a guest stands, those whom it waits for come first.
+"""Raise threads to `SCHED_FIFO` during switchover to shorten guest downtime.
 
-They run under Linux's real-time policy then (decision 0050), which takes CAP_SYS_NICE or an
-RLIMIT_RTPRIO of 3. Without those, and for a program that was given another policy than the usual
-one, nothing here does anything.
+Needs `CAP_SYS_NICE` or `RLIMIT_RTPRIO` >= 3. Does nothing without them, or for a thread that was
+given a scheduling policy other than the default.
 """
 
 import asyncio
@@ -13,17 +12,20 @@ import os
 import threading
 
 HASTE_S_MAX = 0.02
-"""A switch that takes longer goes on like all other work: heartbeats need the processors, too."""
+"""Time limit for a boost.
+
+A slower switchover continues unboosted, so as not to starve heartbeats.
+"""
 
 THIS_THREAD = 0
 
-# What is started in haste has none of it. Only the privileged could take that flag away again.
+# Children must not inherit the boost. The flag stays set, since clearing it needs privileges.
 _HASTY = os.SCHED_FIFO | os.SCHED_RESET_ON_FORK
 _USUAL = os.SCHED_OTHER | os.SCHED_RESET_ON_FORK
 
 
 class Precedence(enum.IntEnum):
-    """The higher comes first: a loop must be able to end the haste of its threads."""
+    """Real-time priorities. An event loop outranks its threads so that it can end their boost."""
 
     THREAD = 1
     LOOP = 2
@@ -31,31 +33,31 @@ class Precedence(enum.IntEnum):
 
 
 def hasten(thread_id: int, precedence: Precedence) -> bool:
-    """Whether that thread, of whichever process, comes before usual ones now; until `ease`."""
+    """Raise a thread of any process to `SCHED_FIFO` until `unboost`. Return whether it worked."""
     try:
         if os.sched_getscheduler(thread_id) not in (os.SCHED_OTHER, _USUAL):
             return False
         os.sched_setscheduler(thread_id, _HASTY, os.sched_param(precedence))
-    except OSError:  # it is not allowed, or the thread has ended
+    except OSError:  # not permitted, or the thread has exited
         return False
     return True
 
 
 def ease(thread_id: int) -> None:
-    """Undo `hasten`, and nothing else."""
+    """Undo `boost`. Threads with any other policy are left alone."""
     with contextlib.suppress(OSError):
         if os.sched_getscheduler(thread_id) == _HASTY:
             os.sched_setscheduler(thread_id, _USUAL, os.sched_param(0))
 
 
 def may_hasten() -> bool:
-    """Whether this process is allowed to; it is tried, in a thread that ends with that."""
+    """Return whether this process may boost threads, by trying it in a temporary thread."""
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         return pool.submit(hasten, THIS_THREAD, max(Precedence)).result()
 
 
 class Haste:
-    """Of this process: of the event loop that uses it, and of the threads beside that."""
+    """Boosts the calling event loop's thread and all other Python threads of this process."""
 
     def __init__(self, longest_s: float = HASTE_S_MAX) -> None:
         self._longest_s = longest_s
@@ -63,7 +65,7 @@ class Haste:
         self._timer: asyncio.TimerHandle | None = None
 
     def follow(self, is_awaited: bool) -> None:
-        """Say whether a guest waits for this process, as often as you like; at the end, no."""
+        """Set whether a paused guest is waiting for this process. Idempotent; end with False."""
         if is_awaited == self._is_awaited:
             return
         self._is_awaited = is_awaited
@@ -79,7 +81,7 @@ class Haste:
             return
         self._timer.cancel()
         self._timer = None
-        for thread_id in (*_other_threads(), THIS_THREAD):  # this one last, or it would wait
+        for thread_id in (*_other_threads(), THIS_THREAD):  # this one last, or it is preempted
             ease(thread_id)
 
 

@@ -1,7 +1,6 @@
-"""A thread for work that a paused guest waits for.
+"""A low-latency worker thread for work that a paused guest is waiting for.
 
-An executor hands work over through two futures and their locks (decision 0049). Here it goes by one
-queue and one future.
+An executor passes each job through two futures and their locks. This uses one queue and one future.
 """
 
 import asyncio
@@ -14,15 +13,18 @@ from typing import Any, TypeVar
 T = TypeVar("T")
 
 HEAD_START_S_MAX = 0.002
-"""The loop has heartbeats to answer: it waits no longer for a thread that gets no processor."""
+"""How long the event loop blocks for the thread to start a job.
+
+Short, as heartbeats need answers.
+"""
 
 _Jobs = queue.SimpleQueue[tuple[asyncio.Future[Any], Callable[[], Any]] | None]
 
 
 class WorkThread:
-    """Does what one event loop gives it, in that order; nothing that was cancelled before its turn.
+    """Runs the jobs of one event loop in order, skipping those cancelled before they start.
 
-    It is started by the first work, and to be ended by its owner.
+    The thread starts with the first job. Its owner must call `close`.
     """
 
     def __init__(self, name: str) -> None:
@@ -30,7 +32,7 @@ class WorkThread:
         self._jobs: _Jobs | None = None
 
     def run(self, work: Callable[[], T]) -> asyncio.Future[T]:
-        """What `work` returns or raises."""
+        """Queue `work` and return a future for its result or exception."""
         if self._jobs is None:
             jobs = _Jobs()
             threading.Thread(target=_serve, args=(jobs,), name=self._name, daemon=True).start()
@@ -40,10 +42,10 @@ class WorkThread:
         return done
 
     def ahead(self, work: Callable[[], T]) -> asyncio.Future[T]:
-        """The same, begun before the event loop goes on.
+        """Like `run`, but block briefly until the thread has started the job.
 
-        A thread gets the interpreter only when the loop has nothing left to do. With a head start
-        it is in the kernel by then, and the two work side by side.
+        Otherwise the thread gets the GIL only when the loop is idle. With a head start it is
+        already in the kernel by then, and the two run in parallel.
         """
         begun = threading.Lock()
         begun.acquire()
@@ -57,7 +59,7 @@ class WorkThread:
         return done
 
     async def end(self) -> None:
-        """Returns when all that it was given is over, also what nobody waits for any more."""
+        """Stop the thread after all queued jobs, including running ones that were abandoned."""
         if self._jobs is not None:
             last = self.run(lambda: None)
             self._jobs.put(None)
@@ -78,7 +80,7 @@ def _do(done: asyncio.Future[T], work: Callable[[], T]) -> None:
         result = work()
     except BaseException as error:
         _hand_back(done, done.set_exception, error)
-        del done  # else this frame, which the error keeps, would keep the error
+        del done  # break the cycle future -> exception -> frame -> future
     else:
         _hand_back(done, done.set_result, result)
 
@@ -88,5 +90,5 @@ def _hand_back(done: asyncio.Future[Any], settle: Callable[[T], None], outcome: 
         if not done.cancelled():
             settle(outcome)
 
-    with contextlib.suppress(RuntimeError):  # the loop is closed: nobody waits
+    with contextlib.suppress(RuntimeError):  # the loop is closed
         done.get_loop().call_soon_threadsafe(finish)

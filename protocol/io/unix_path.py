@@ -1,4 +1,4 @@
-"""Where a UNIX socket lies, in so few bytes as its address has room for."""
+"""Short addresses for UNIX sockets in deeply nested folders."""
 
 import contextlib
 import os
@@ -8,8 +8,10 @@ from pathlib import Path
 
 @contextlib.contextmanager
 def short_path(socket: Path) -> Iterator[str]:
-    """The same place by a descriptor of its folder: an address has 107 bytes, and folders of labs
-    may lie deep. Inside, bind or connect to it.
+    """Yield a path to `socket` through a descriptor of its folder, for use in bind or connect.
+
+    Socket addresses are limited to 107 bytes, which lab folders can exceed. The path is valid only
+    inside the block.
     """
     folder = os.open(socket.parent, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
     try:

@@ -1,8 +1,13 @@
-"""Every message that one program says to another, grouped by conversation.
+"""All wire messages, and the unions that say which may appear on which connection.
 
-Whatever carries authority names the cluster, the term of the coordinator that speaks, the
-incarnation that is spoken to or speaks, and, for VMs and migrations, the epoch and the attempt; the
-stale is refused.
+Start with orders.py (coordinator to agent), reports.py (agent to coordinator) and migration.py
+(source to target). The other modules each cover one feature.
+
+A message that carries authority names the cluster, the coordinator's term and the agent's
+incarnation, plus the epoch and attempt for VMs and migrations. Receivers reject stale ones.
+
+Tags, field order and enum values are part of the wire format. A class that is renamed keeps its tag
+through `wire_tag`.
 """
 
 from protocol.messages.cables import Carried, ClientAt, Datagram, PluggedIn, Rehomed, Renewed

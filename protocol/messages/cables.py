@@ -1,19 +1,21 @@
-"""The cable of a VM whose clients are proxied: between its adapter and the lab's relay.
+"""Messages on the proxy tunnel between a VM's network adapter and the lab's relay.
 
-Of each client both ends count what they have heard, the end of what is said as one byte more. So a
-cable that breaks loses nothing: the next one begins with these counts, and what comes after them is
-said again.
+For each client both ends count the bytes that they have read, with end of stream as one more byte.
+A new tunnel starts by exchanging these counts and retransmits the rest, so a broken tunnel loses no
+stream data.
 """
 
 from dataclasses import dataclass
+from typing import ClassVar
 
 from protocol.names import Epoch
 
 
 @dataclass(frozen=True, slots=True)
 class ClientAt:
-    """So many bytes of this client's connection have been heard by who says so. The last 16 bits of
-    its number are the port of the VM that it came to.
+    """How many bytes the sender has read from a client's stream.
+
+    The low 16 bits of `client` are the VM port that the client connected to.
     """
 
     client: int
@@ -22,9 +24,13 @@ class ClientAt:
 
 @dataclass(frozen=True, slots=True)
 class PluggedIn:
-    """First on every cable: the guest of the VM with this address may run until `until_s`
-    (CLOCK_BOOTTIME), and `clients` are all that it knows.
+    """The adapter's first message on a tunnel.
+
+    The guest at `address` may run until `until_s` (CLOCK_BOOTTIME). `clients` lists all connections
+    that it knows.
     """
+
+    wire_tag: ClassVar[str] = "PluggedIn"
 
     address: str
     epoch: Epoch
@@ -34,23 +40,30 @@ class PluggedIn:
 
 @dataclass(frozen=True, slots=True)
 class Renewed:
-    """The guest may run until then."""
+    """Extends the time until which the guest may run."""
+
+    wire_tag: ClassVar[str] = "Renewed"
 
     until_s: float
 
 
 @dataclass(frozen=True, slots=True)
 class Rehomed:
-    """The relay's answer to `PluggedIn`: with these clients the guest goes on; others are gone."""
+    """The relay's reply to `TunnelOpen`. Connections that are not listed have been closed."""
+
+    wire_tag: ClassVar[str] = "Rehomed"
 
     clients: tuple[ClientAt, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Carried:
-    """`data` follows the first `at` bytes that this end says; `is_last`: nothing comes behind it.
-    Of the other end's bytes `heard` have been heard.
+    """A stream segment: `data` starts at `offset`, and `is_last` marks the end of the stream.
+
+    `ack` is the number of bytes read in the opposite direction.
     """
+
+    wire_tag: ClassVar[str] = "Carried"
 
     client: int
     at: int
@@ -61,7 +74,7 @@ class Carried:
 
 @dataclass(frozen=True, slots=True)
 class Datagram:
-    """From a client there to the guest, or back. Nobody keeps it: what breaks now is lost."""
+    """A UDP datagram between the guest and the client at `host` and `port`. Not retransmitted."""
 
     host: str
     port: int

@@ -1,4 +1,4 @@
-"""What a guest writes, and what a migration of it would cost: asked of the node that has it."""
+"""Messages for sampling a guest's writes and predicting the cost of migrating it."""
 
 from dataclasses import dataclass
 
@@ -8,7 +8,7 @@ from protocol.names import ClusterId, Epoch, Incarnation, Term, VmName
 
 @dataclass(frozen=True, slots=True)
 class Spread:
-    """A figure that is not known exactly: what is likely, and between what it lies."""
+    """An uncertain quantity: its likely value and its lower and upper bounds."""
 
     likely: float
     least: float
@@ -17,12 +17,12 @@ class Spread:
 
 @dataclass(frozen=True, slots=True)
 class Savings:
-    """What need not travel of pages that are not zero, by what earlier migrations of the VM saved.
+    """The expected reduction of non-zero page data, based on earlier migrations of the VM.
 
-    `kept_share` of the first round's pages the target has from an earlier stay. `packed_share` is
-    left of the bytes of the others where they are compressed, `delta_share` of what is left then in
-    later rounds; None is left to a look at some pages. A page takes `page_s` at least, however
-    little of it travels.
+    - `kept_share`: fraction of the first round's pages that the target has cached.
+    - `packed_share`: compressed size as a fraction of the original; None to measure a sample.
+    - `delta_share`: fraction of that which remains after delta encoding in later rounds.
+    - `page_s`: minimum time per page, however little of it is sent.
     """
 
     kept_share: Spread
@@ -33,11 +33,10 @@ class Savings:
 
 @dataclass(frozen=True, slots=True)
 class WayAhead:
-    """What earlier migrations say of the way to the target; `basis` says which ones.
+    """An estimate of the path to the target, from the earlier migrations described by `basis`.
 
-    `pass_s` is what each pass costs besides its bytes, `setup_s` all before the first pass and
-    after the last, `switch_s` the blackout without its last pages. No `savings`: nothing is known
-    of any.
+    `pass_s` is the fixed overhead per round, `setup_s` the time before the first round and after
+    the last, and `switch_s` the blackout excluding the last pages. `savings` is None if unknown.
     """
 
     wire_bytes_per_s: Spread
@@ -50,7 +49,7 @@ class WayAhead:
 
 @dataclass(frozen=True, slots=True)
 class Window:
-    """How many different pages the guest wrote within so many seconds."""
+    """The number of distinct pages that the guest wrote within `seconds`."""
 
     seconds: float
     pages: Spread
@@ -58,10 +57,10 @@ class Window:
 
 @dataclass(frozen=True, slots=True)
 class SampleWrites:
-    """Watch what the guest writes for windows of up to `longest_s`, and foretell a migration by
-    each of `policies` (none named: by all). Answered with WritesForecast under the same `request`.
+    """Sample the guest's writes in windows of up to `longest_s`, and predict its migration.
 
-    `known`: what the guest was seen to write before, for what is longer than there is time for now.
+    Predicts for each of `policies`, or for all if empty. `known` holds earlier samples, used for
+    windows longer than can be measured now. The reply is `WritesForecast` with the same `request`.
     """
 
     cluster: ClusterId
@@ -79,8 +78,10 @@ class SampleWrites:
 
 @dataclass(frozen=True, slots=True)
 class Figure:
-    """A figure foretold. `least` and `most` follow from the spread of what was measured, `limit`
-    from the rules by which the policy stops: it is never above that.
+    """A predicted value.
+
+    `least` and `most` reflect the spread of the measurements. `limit` is a hard upper bound that
+    follows from the policy's stop rules.
     """
 
     likely: float
@@ -91,9 +92,10 @@ class Figure:
 
 @dataclass(frozen=True, slots=True)
 class Forecast:
-    """A migration by one policy. `rounds` counts the last pass, too, for which the guest stands
-    still; `ends_by_itself` is false where nothing but a bound ended the passes.
-    `first_dirty_pages`: what the guest writes while the first one travels.
+    """The predicted migration under one policy.
+
+    `rounds` includes the final stop-and-copy round. `ends_by_itself` is false if only a limit ended
+    pre-copy. `first_dirty_pages` is the number of pages dirtied during the first round.
     """
 
     policy: str
@@ -108,10 +110,10 @@ class Forecast:
 
 @dataclass(frozen=True, slots=True)
 class WritesForecast:
-    """What was seen and what follows from it; with a `reason` nothing could be seen, and why.
+    """The samples and predictions, or the `reason` why sampling failed.
 
-    `zero_share` of the pages are zero, `packed_share` is what is left of the others' bytes where
-    they are compressed. `cost_s`: how long the sampling held the guest's node busy.
+    `zero_share` is the fraction of zero pages, and `packed_share` the compressed size of the others
+    as a fraction of the original. `cost_s` is the time that the node spent scanning.
     """
 
     cluster: ClusterId

@@ -1,4 +1,4 @@
-"""Heartbeats: UDP, every agent to every other on every cluster network."""
+"""UDP heartbeats, sent between all pairs of agents on every cluster network."""
 
 from dataclasses import dataclass
 
@@ -7,7 +7,11 @@ from protocol.names import ClusterId, Incarnation, NodeName, ViewNumber
 
 @dataclass(frozen=True, slots=True)
 class Heartbeat:
-    """`sender` is alive. `hears`: it hears `to` on this network, so the route may count as up."""
+    """A liveness probe and lease request.
+
+    `hears` is true if the sender receives heartbeats from `to` on this network, so that the route
+    can count as up.
+    """
 
     cluster: ClusterId
     sender: NodeName
@@ -20,11 +24,11 @@ class Heartbeat:
 
 @dataclass(frozen=True, slots=True)
 class HeartbeatAnswer:
-    """Answers heartbeat `seq` of `to_incarnation`. `support_s` > 0 is a promise of support for
-    that long; `witness_s` > 0 promises the witness's vote, which the sender carries, as well.
+    """The reply to heartbeat `seq` of `to_incarnation`.
 
-    Who is promised counts it from the moment it sent the heartbeat that is answered
-    (docs/concepts/protocol.md, lease).
+    `support_s` > 0 is a lease grant of that duration. `witness_s` > 0 also grants the witness vote,
+    which the sender holds. The receiver counts both from the time at which it sent the heartbeat
+    (see docs/concepts/protocol.md).
     """
 
     cluster: ClusterId

@@ -1,4 +1,4 @@
-"""How a node is set up, asked of nodes of no cluster, too."""
+"""Messages that change a node's installation. The node need not be in a cluster."""
 
 from dataclasses import dataclass
 
@@ -8,9 +8,10 @@ from protocol.names import ClusterId, Incarnation, Term
 
 @dataclass(frozen=True, slots=True)
 class ChangeInstallation:
-    """Install or remove the Failover Clustering feature (None: leave it), and turn these ways of
-    management on or off. Answered with InstallationChanged under the same `request`. `cluster` is
-    empty for a node of none.
+    """Install or remove Failover Clustering (None: unchanged), and set management options.
+
+    The reply is `InstallationChanged` with the same `request`. `cluster` is empty for an
+    unclustered node.
     """
 
     cluster: ClusterId
@@ -23,7 +24,7 @@ class ChangeInstallation:
 
 @dataclass(frozen=True, slots=True)
 class InstallationChanged:
-    """So the node is set up now, and will be after a restart."""
+    """The node's new installation, which persists across restarts."""
 
     cluster: ClusterId
     term: Term

@@ -1,6 +1,7 @@
-"""A migration: what source and target say to each other over TCP."""
+"""Messages between the source and the target of a live migration, over TCP."""
 
 from dataclasses import dataclass
+from typing import ClassVar
 
 from protocol.names import (
     AttemptId,
@@ -13,11 +14,13 @@ from protocol.names import (
 
 @dataclass(frozen=True, slots=True)
 class Greeting:
-    """First frame on each connection of a migration.
+    """The handshake: the first frame on each migration connection.
 
-    Stream 0 is the conversation, 1..n carry pages. `turn`: how often the source has connected
-    before; from the second on what comes is the rest of `round`.
+    Stream 0 is the control stream; streams 1 to n carry pages. `turn` is the connection generation,
+    which counts the source's reconnects. After a reconnect the rest of `round` follows.
     """
+
+    wire_tag: ClassVar[str] = "Greeting"
 
     cluster: ClusterId
     attempt: AttemptId
@@ -35,11 +38,13 @@ class Greeting:
 
 @dataclass(frozen=True, slots=True)
 class Greeted:
-    """The target accepts this connection; `capabilities` are those that both ends have.
+    """The target accepts the connection. `capabilities` are those that both sides support.
 
-    What this stream had brought in `turn` is in its memory: so many whole `rounds`, and so many
-    `batches` of the next.
+    In connection generation `turn` this stream delivered `rounds` complete rounds and `batches`
+    batches of the next one, all of which are in the target's memory.
     """
+
+    wire_tag: ClassVar[str] = "Greeted"
 
     attempt: AttemptId
     stream: int
@@ -51,7 +56,7 @@ class Greeted:
 
 @dataclass(frozen=True, slots=True)
 class RoundEnded:
-    """The source has sent all pages of `round` on the streams."""
+    """The source has sent all pages of `round` on the data streams."""
 
     attempt: AttemptId
     round: int
@@ -69,15 +74,17 @@ class RoundReceived:
 
 @dataclass(frozen=True, slots=True)
 class StopDecided:
-    """S7 of a pre-copy: the guest is paused next, and waits for the round that follows."""
+    """Pre-copy switchover is next (S7): the guest will be paused during the following round."""
 
     attempt: AttemptId
 
 
 @dataclass(frozen=True, slots=True)
 class DeviceState:
-    """S9: what of the VM is not in its pages, and what its memory must be now (`digest`, empty
-    if not verified). `with_storage`: it asks for S10, too, and `StorageOpened` answers both.
+    """The VM's non-memory state, sent with the last pages (S9).
+
+    `digest` is the expected memory digest, or empty without verification. `with_storage` also
+    requests the storage handover (S10), and `StorageOpened` then answers both.
     """
 
     attempt: AttemptId
@@ -91,10 +98,7 @@ class DeviceState:
 
 @dataclass(frozen=True, slots=True)
 class StateReceived:
-    """All is in the target's memory; `digest` is its own, taken from its pages.
-
-    It asks nothing of the source any more.
-    """
+    """The target has all state and needs nothing more. `digest` is computed from its own pages."""
 
     attempt: AttemptId
     digest: bytes
@@ -103,7 +107,7 @@ class StateReceived:
 
 @dataclass(frozen=True, slots=True)
 class OpenStorage:
-    """S10: the target opens the VM's disks; the source keeps its own until the outcome."""
+    """Open the VM's disks on the target (S10). The source keeps its handles until the decision."""
 
     attempt: AttemptId
     epoch: Epoch
@@ -116,7 +120,7 @@ class StorageOpened:
 
 @dataclass(frozen=True, slots=True)
 class Abandoned:
-    """The sender has ended its part of the attempt; nothing was decided."""
+    """The sender has abandoned the attempt. This is not a commit decision."""
 
     attempt: AttemptId
     reason: str

@@ -1,6 +1,7 @@
-"""The control link downwards: what the coordinator says to an agent."""
+"""Control link messages from the coordinator to an agent."""
 
 from dataclasses import dataclass
+from typing import ClassVar
 
 from protocol.migration_options import AS_USUAL, MigrationOptions
 from protocol.names import (
@@ -23,10 +24,7 @@ from protocol.names import (
 
 @dataclass(frozen=True, slots=True)
 class Welcome:
-    """The speaker leads `cluster` in `term`.
-
-    A node of no cluster that is welcomed belongs to it from then on.
-    """
+    """The sender leads `cluster` in `term`. An unclustered node joins on receiving this."""
 
     cluster: ClusterId
     term: Term
@@ -36,7 +34,9 @@ class Welcome:
 
 @dataclass(frozen=True, slots=True)
 class TurnedAway:
-    """The coordinator will not have this node as it is; the sentence says why."""
+    """The coordinator rejects the agent's `Hello`. `reason` is a full sentence."""
+
+    wire_tag: ClassVar[str] = "TurnedAway"
 
     reason: str
 
@@ -50,7 +50,7 @@ class ProposeView:
 
 @dataclass(frozen=True, slots=True)
 class Ping:
-    """Are you still mine? A leader without answers from a quorum for one lease resigns."""
+    """A leadership check. A leader resigns if no quorum answers within one lease period."""
 
     cluster: ClusterId
     term: Term
@@ -59,9 +59,9 @@ class Ping:
 
 @dataclass(frozen=True, slots=True)
 class Arbitrate:
-    """Take the witness of `votes` if nobody holds it; the asker needs its vote to lead.
+    """Acquire the witness of `votes` if it is free. The sender needs its vote to lead.
 
-    Obeyed before a welcome, too: it gives nobody a right that holding the witness does not give.
+    Accepted before a `Welcome` too, since it confers no rights beyond holding the witness.
     """
 
     cluster: ClusterId
@@ -72,9 +72,12 @@ class Arbitrate:
 
 @dataclass(frozen=True, slots=True)
 class KeepCopy:
-    """One part of the cluster database, for who holds the disk witness to keep there: all rows but
-    the event log, as the store had them at `revision`.
+    """One part of a database copy for the holder of the disk witness to store there.
+
+    The copy holds all rows except the event log, as of `revision`.
     """
+
+    wire_tag: ClassVar[str] = "KeepCopy"
 
     cluster: ClusterId
     term: Term
@@ -87,10 +90,9 @@ class KeepCopy:
 
 @dataclass(frozen=True, slots=True)
 class WantCopy:
-    """Say what copy of the cluster database the disk witness has.
+    """Request the database copy on the disk witness. Read-only, so accepted in any term."""
 
-    Answered whoever asks, under whatever term: reading gives no right.
-    """
+    wire_tag: ClassVar[str] = "WantCopy"
 
     cluster: ClusterId
     term: Term
@@ -99,7 +101,7 @@ class WantCopy:
 
 @dataclass(frozen=True, slots=True)
 class Evicted:
-    """The node belongs to the cluster no more: it forgets it, and begins anew as one of none."""
+    """The node was evicted. It forgets the cluster and restarts unclustered."""
 
     cluster: ClusterId
     term: Term
@@ -108,7 +110,7 @@ class Evicted:
 
 @dataclass(frozen=True, slots=True)
 class FailVm:
-    """Treat the VM as failed (Test-ClusterResourceFailure): end it and answer VmStopped."""
+    """Simulate a VM failure (Test-ClusterResourceFailure): stop it and reply `VmStopped`."""
 
     cluster: ClusterId
     term: Term
@@ -119,8 +121,10 @@ class FailVm:
 
 @dataclass(frozen=True, slots=True)
 class StartVm:
-    """Start `vm`. With a saved state in `spec` its guest stands, and VmRestored is said, until the
-    same order comes without one: then it goes on.
+    """Start `vm`.
+
+    If `spec` names a saved state, the agent restores it, keeps the guest paused and replies
+    `VmRestored`. The guest resumes when the order is repeated without the saved state.
     """
 
     cluster: ClusterId
@@ -133,9 +137,7 @@ class StartVm:
 
 @dataclass(frozen=True, slots=True)
 class StopVm:
-    """Stop what runs of `vm` under `epoch` or an older one, and answer VmStopped even if nothing
-    does.
-    """
+    """Stop `vm` if it runs at `epoch` or older. The reply is `VmStopped` even if it does not."""
 
     cluster: ClusterId
     term: Term
@@ -146,8 +148,9 @@ class StopVm:
 
 @dataclass(frozen=True, slots=True)
 class SaveVm:
-    """Stop what runs of `vm` under `epoch` with its memory in a file: VmStopped says so, or
-    VmNotSaved that the guest runs on.
+    """Save the memory of `vm` at `epoch` to a file and stop it.
+
+    The reply is `VmStopped`, or `VmNotSaved` if the guest keeps running.
     """
 
     cluster: ClusterId
@@ -159,7 +162,7 @@ class SaveVm:
 
 @dataclass(frozen=True, slots=True)
 class DropState:
-    """The saved state that `spec` names is of no use any more: remove its file, if it is there."""
+    """Delete the saved state that `spec` names, if it exists."""
 
     cluster: ClusterId
     term: Term
@@ -170,10 +173,10 @@ class DropState:
 
 @dataclass(frozen=True, slots=True)
 class Reserve:
-    """To the target: S3, then wait for the source, which shows `token`.
+    """To the target: reserve memory (S3) and wait for a source that presents `token`.
 
-    `at_once`: in how many attempts a node may take part (2008 R2: one). `source_certificate`: which
-    the source shows on its connections; empty where they are not encrypted.
+    `at_once` is the node's limit of concurrent migrations (1 in 2008 R2). `source_certificate` is
+    the TLS certificate that the source must present; empty without encryption.
     """
 
     cluster: ClusterId
@@ -192,10 +195,10 @@ class Reserve:
 
 @dataclass(frozen=True, slots=True)
 class Migrate:
-    """To the source: S4 on. `networks` is the order in which to try them.
+    """To the source: connect to the target (S4) and migrate, trying `networks` in order.
 
-    `rates`: limits of some of them, in bytes per second. `at_once`: as in `Reserve`.
-    `target_certificate`: without it no byte of an encrypted migration travels.
+    `rates` are per-network limits in bytes per second. `at_once` is as in `Reserve`. An encrypted
+    migration sends nothing without `target_certificate`.
     """
 
     cluster: ClusterId
@@ -215,16 +218,16 @@ class Migrate:
     target_certificate: bytes = b""
 
     def rate_on(self, network: NetworkName) -> int:
-        """How fast it may be there, all streams together; 0 for no limit."""
+        """Return the rate limit for all streams together on `network`, or 0 for none."""
         limits = (self.travel.rate_bytes_per_s, dict(self.rates).get(network, 0))
         return min((limit for limit in limits if limit), default=0)
 
 
 @dataclass(frozen=True, slots=True)
 class Decided:
-    """The attempt's row says so.
+    """The decision stored in the attempt's row.
 
-    `epoch` is the VM's from now on, on the source (aborted) or target (committed).
+    `epoch` is the VM's epoch from now on, on the source if aborted or on the target if committed.
     """
 
     cluster: ClusterId

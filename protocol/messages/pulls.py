@@ -1,17 +1,18 @@
-"""Post-copy: which pages of a VM the target does not have, and how it asks for them.
+"""Post-copy messages: the discard bitmap before switchover, and page requests after it.
 
-A map is a bitmap from page `first` on, a multiple of 8; the highest bit of a byte is its first
-page. Of a large VM it comes in parts.
+A bitmap starts at page `first`, which is a multiple of 8. The most significant bit of each byte is
+its first page. The bitmap of a large VM is split over several messages.
 """
 
 from dataclasses import dataclass
+from typing import ClassVar
 
 from protocol.names import AttemptId, ClusterId, Epoch, Incarnation, VmName
 
 
 @dataclass(frozen=True, slots=True)
 class MissingPages:
-    """S7, on the conversation: these pages do not travel before the switch."""
+    """Pages that will not be sent before switchover. Sent on the control stream (S7)."""
 
     attempt: AttemptId
     first: int
@@ -20,16 +21,22 @@ class MissingPages:
 
 @dataclass(frozen=True, slots=True)
 class MissingNamed:
-    """S7, on the conversation: all is named that is dirty by now; take it out of memory."""
+    """All pages dirty so far have been listed: discard them. Sent on the control stream (S7)."""
+
+    wire_tag: ClassVar[str] = "MissingNamed"
 
     attempt: AttemptId
 
 
 @dataclass(frozen=True, slots=True)
 class MissingTaken:
-    """What was named, so many pages, is out of the target's memory. With a `reason` none is, and
-    the target cannot do without any: they travel before the switch.
+    """The target has discarded the listed pages; `pages` is their number.
+
+    If `reason` is set, it cannot run with missing pages and discarded none, so they must be sent
+    before switchover.
     """
+
+    wire_tag: ClassVar[str] = "MissingTaken"
 
     attempt: AttemptId
     pages: int
@@ -38,9 +45,9 @@ class MissingTaken:
 
 @dataclass(frozen=True, slots=True)
 class PullGreeting:
-    """First frame on the connection over which pages are asked for; it shows the same as that of
-    a stream.
-    """
+    """The first frame on the page request connection, with the credentials of `StreamHello`."""
+
+    wire_tag: ClassVar[str] = "PullGreeting"
 
     cluster: ClusterId
     attempt: AttemptId
@@ -53,9 +60,12 @@ class PullGreeting:
 
 @dataclass(frozen=True, slots=True)
 class PagesLacking:
-    """S14: these pages have not come. Said once on each connection, after the commit; `is_last` on
-    the last part.
+    """The pages that the target still lacks while fetching (S14).
+
+    Sent once per connection, after the commit. `is_last` marks the final part.
     """
+
+    wire_tag: ClassVar[str] = "PagesLacking"
 
     attempt: AttemptId
     first: int
@@ -65,7 +75,9 @@ class PagesLacking:
 
 @dataclass(frozen=True, slots=True)
 class PagesWanted:
-    """S14: the guest stands before these pages: they travel before all others."""
+    """The guest has faulted on these pages (S14). Send them before all others."""
+
+    wire_tag: ClassVar[str] = "PagesWanted"
 
     attempt: AttemptId
     pages: tuple[int, ...]
@@ -73,8 +85,9 @@ class PagesWanted:
 
 @dataclass(frozen=True, slots=True)
 class PagesComplete:
-    """S14: all pages are in the target's memory. The guest stood before `awaited_pages` of them;
-    half of those came within `median_wait_s`, and 99 of 100 within `p99_wait_s`.
+    """The target has all pages, which ends post-copy (S14).
+
+    The guest faulted on `awaited_pages` of them, with the given median and 99th percentile wait.
     """
 
     attempt: AttemptId

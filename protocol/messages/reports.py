@@ -1,6 +1,7 @@
-"""The control link upwards: what an agent says to the coordinator."""
+"""Control link messages from an agent to the coordinator."""
 
 from dataclasses import dataclass
+from typing import ClassVar
 
 from protocol.installation import READY, Installation
 from protocol.names import (
@@ -25,7 +26,7 @@ from protocol.processors import USUAL, Processor
 
 @dataclass(frozen=True, slots=True)
 class VmReport:
-    """What an agent has of one VM. A guest runs only while `holds` is empty and the lease lasts."""
+    """The state of one VM. Its guest runs only while `holds` is empty and the lease is valid."""
 
     vm: VmName
     epoch: Epoch
@@ -37,7 +38,7 @@ class VmReport:
 
 @dataclass(frozen=True, slots=True)
 class KeptImage:
-    """What an agent still has of a VM that has left it: memory that gives way to VMs."""
+    """The cached memory image of a VM that has left the node. Evicted when VMs need the memory."""
 
     vm: VmName
     memory_bytes: int
@@ -45,8 +46,9 @@ class KeptImage:
 
 @dataclass(frozen=True, slots=True)
 class AttemptReport:
-    """An attempt that an agent takes part in. `consented`: the source may not end it alone any
-    more.
+    """A migration attempt that the agent takes part in.
+
+    `consented` is true once the source has requested the commit and can no longer abort by itself.
     """
 
     attempt: AttemptId
@@ -59,10 +61,10 @@ class AttemptReport:
 
 @dataclass(frozen=True, slots=True)
 class WitnessStatus:
-    """How a node finds the witness of vote configuration `index`.
+    """A node's view of the witness of vote configuration `index`.
 
-    `newest_index` and `newest_view` are what the witness itself remembers (0: nothing).
-    `is_former`: all that is of the witness before, which the node has still to release.
+    `newest_index` and `newest_view` are the values stored on the witness (0: none). If `is_former`
+    is set, the status is that of the previous witness, which the node has yet to release.
     """
 
     index: int
@@ -74,7 +76,7 @@ class WitnessStatus:
 
 @dataclass(frozen=True, slots=True)
 class RouteReport:
-    """Whether `node` is heard on `network`, in both directions."""
+    """Whether heartbeats to and from `node` get through on `network`."""
 
     node: NodeName
     network: NetworkName
@@ -83,7 +85,7 @@ class RouteReport:
 
 @dataclass(frozen=True, slots=True)
 class Hello:
-    """First words of an agent: who it is, the newest it has seen, and what it really runs."""
+    """An agent's first message: its identity, the newest term and view it knows, and its VMs."""
 
     node: NodeName
     incarnation: Incarnation
@@ -98,13 +100,13 @@ class Hello:
     attempts: tuple[AttemptReport, ...] = ()
     witness: WitnessStatus | None = None
     prevents_quorum: bool = False
-    """It may join a cluster that runs, and never helps to form one."""
+    """The node may join a running cluster but never helps to form one."""
 
     switches: tuple[str, ...] = ()
     """The names of its virtual switches."""
 
     certificate: bytes = b""
-    """What it shows on encrypted connections of this life, in DER; empty: it can have none."""
+    """This incarnation's TLS certificate in DER; empty if it does not support encryption."""
 
     processor: Processor = USUAL
     installation: Installation = READY
@@ -112,9 +114,7 @@ class Hello:
 
 @dataclass(frozen=True, slots=True)
 class Pong:
-    """Acknowledges ping `seq` of the leader of `term`, and reports. `lease_s`: what is left of
-    the lease.
-    """
+    """The reply to ping `seq` in `term`, with a status report. `lease_s` is the time left."""
 
     cluster: ClusterId
     term: Term
@@ -130,8 +130,9 @@ class Pong:
 
 @dataclass(frozen=True, slots=True)
 class ViewAcked:
-    """The sender's promises to all who are not in the view have run out, and it lives by the
-    view from now on. `with_witness`: so does the witness, whose vote it carries.
+    """The sender has adopted the view, and all its lease grants to non-members have expired.
+
+    `with_witness` acknowledges the view for the witness too, whose vote the sender holds.
     """
 
     cluster: ClusterId
@@ -143,7 +144,7 @@ class ViewAcked:
 
 @dataclass(frozen=True, slots=True)
 class WitnessChanged:
-    """The witness is in another state than the sender last said; told before a welcome, too."""
+    """The witness state has changed since the last report. Also sent before a `Welcome`."""
 
     cluster: ClusterId
     term: Term
@@ -153,7 +154,9 @@ class WitnessChanged:
 
 @dataclass(frozen=True, slots=True)
 class CopyKept:
-    """The copy of `revision` is on the disk witness; with a `reason` it is not, and why."""
+    """The database copy of `revision` is on the disk witness, unless `reason` is set."""
+
+    wire_tag: ClassVar[str] = "CopyKept"
 
     cluster: ClusterId
     term: Term
@@ -164,9 +167,12 @@ class CopyKept:
 
 @dataclass(frozen=True, slots=True)
 class CopyOffered:
-    """One part of the newest copy on the disk witness, which a leader of `copy_term` had kept
-    there. Of no parts: there is none to be had, and why.
+    """One part of the newest database copy on the disk witness, stored in `copy_term`.
+
+    If `parts` is 0, no copy is available and `reason` says why.
     """
+
+    wire_tag: ClassVar[str] = "CopyOffered"
 
     cluster: ClusterId
     term: Term
@@ -190,9 +196,9 @@ class VmStarted:
 
 @dataclass(frozen=True, slots=True)
 class VmStopped:
-    """The VM does not run here and, under this epoch, never will.
+    """The VM does not run on this node and never will at this epoch.
 
-    `reason` is empty when it was asked for. `saved`: its memory is in a file, whole.
+    `reason` is empty if the stop was requested. `saved` is true if its memory was saved completely.
     """
 
     cluster: ClusterId
@@ -206,7 +212,7 @@ class VmStopped:
 
 @dataclass(frozen=True, slots=True)
 class VmNotSaved:
-    """The VM's memory could not be written to a file, and its guest runs on."""
+    """Saving the VM's memory failed, and its guest keeps running."""
 
     cluster: ClusterId
     term: Term
@@ -218,7 +224,7 @@ class VmNotSaved:
 
 @dataclass(frozen=True, slots=True)
 class VmRestored:
-    """The VM has the memory that was saved, and its guest stands until it is told to go on."""
+    """The saved memory has been restored. The guest stays paused until it is told to resume."""
 
     cluster: ClusterId
     term: Term
@@ -229,7 +235,7 @@ class VmRestored:
 
 @dataclass(frozen=True, slots=True)
 class Reserved:
-    """S3 is done on the target: memory populated, a worker waiting, listening for the source."""
+    """The target is ready (S3): memory is populated, a worker is waiting and it is listening."""
 
     cluster: ClusterId
     term: Term
@@ -241,18 +247,19 @@ class Reserved:
 
 @dataclass(frozen=True, slots=True)
 class RoundRecord:
-    """One pass of pre-copy. `dirty_pages_at_end`: written by the guest while this round
-    travelled.
+    """Statistics of one migration round.
 
-    Of `pages` there are `zero_pages` (all zero), `packed_pages` (compressed), `delta_pages` (as
-    differences), `kept_pages` (the target had them). `left_pages` were to be sent and left for the
-    next round, since they were written again. `cpu_s`: of the threads that sent it. `throttle`:
-    the share of its time that was taken from the guest. Its connection broke and was made again
-    `resumed` times, for the last time on the network `resumed_over`; `stood_s` nothing travelled,
-    which is not in `seconds`. What was sent twice is counted twice. In the pull of a post-copy the
-    guest stood before `awaited_pages`; half of them came within `median_wait_s`, and 99 of 100
-    within `p99_wait_s`. `nic_bytes` left meanwhile through the NIC that it used, of whatever they
-    were; None where nobody can tell.
+    - `pages`: includes `zero_pages`, `packed_pages` (compressed), `delta_pages` (delta-encoded)
+      and `kept_pages` (cached on the target). Data that was sent twice counts twice.
+    - `dirty_pages_at_end`: pages that the guest wrote during the round.
+    - `left_pages`: pages deferred to the next round because they were written again.
+    - `cpu_s`: CPU time of the sender threads.
+    - `throttle`: fraction of CPU time taken from the guest.
+    - `resumed`: number of reconnects, the last of them over the network `resumed_over`.
+    - `stood_s`: time during which the transfer was stalled; not included in `seconds`.
+    - `awaited_pages`: in post-copy, pages that the guest faulted on, with `median_wait_s` and
+      `p99_wait_s`.
+    - `nic_bytes`: all bytes sent through the NIC during the round; None if unknown.
     """
 
     round: int
@@ -278,7 +285,7 @@ class RoundRecord:
 
 @dataclass(frozen=True, slots=True)
 class Part:
-    """A named part of the blackout."""
+    """A named component of the blackout."""
 
     name: str
     seconds: float
@@ -286,8 +293,10 @@ class Part:
 
 @dataclass(frozen=True, slots=True)
 class Progress:
-    """The source has reached `step`; `round` is the pass that just ended, if one did. `parts`: what
-    is known of the blackout while missing pages are still asked for.
+    """The source has reached `step`.
+
+    `round` is the round that just ended, if any. `parts` is the blackout breakdown known so far
+    while post-copy is still fetching pages.
     """
 
     cluster: ClusterId
@@ -305,9 +314,13 @@ class Progress:
 
 @dataclass(frozen=True, slots=True)
 class Consented:
-    """The source's consent to commit: from now on it waits, guest paused, and never decides
-    alone. What is for the record comes with `Ended`, when no guest waits for it.
+    """The source asks the coordinator to commit: the prepare vote of the two-phase commit.
+
+    From now on the source keeps the guest paused and waits for the decision. Statistics follow in
+    `Ended`, so that they do not prolong the blackout.
     """
+
+    wire_tag: ClassVar[str] = "Consented"
 
     cluster: ClusterId
     term: Term
@@ -319,7 +332,9 @@ class Consented:
 
 @dataclass(frozen=True, slots=True)
 class GaveUp:
-    """One end has ended its part before any consent; on the source the guest runs on."""
+    """One side abandoned the attempt before the commit request. The guest stays on the source."""
+
+    wire_tag: ClassVar[str] = "GaveUp"
 
     cluster: ClusterId
     term: Term
@@ -334,9 +349,10 @@ class GaveUp:
 
 @dataclass(frozen=True, slots=True)
 class Ended:
-    """One end has carried out the decision and cleaned up; `parts` are what it adds to the
-    blackout. The source tells the rest of the record, too: whether both memories were alike, its
-    rounds, why they ended, and how long a copied guest ran on for want of a coordinator.
+    """One side has applied the decision and cleaned up. `parts` is its share of the blackout.
+
+    The source also reports the result of memory verification, its rounds, why pre-copy stopped, and
+    how long the guest kept running after pre-copy while no coordinator was available.
     """
 
     cluster: ClusterId

@@ -1,9 +1,10 @@
-"""The control link about shared storage: disks, their owners, and the volumes on them.
+"""Control link messages for shared storage: disks, their owners and their volumes.
 
-What the orders mean and when they may be given is in docs/concepts/protocol.md, shared volumes.
+See "shared volumes" in docs/concepts/protocol.md for when each order may be sent.
 """
 
 from dataclasses import dataclass
+from typing import ClassVar
 
 from protocol.disks import (
     DiskId,
@@ -30,9 +31,7 @@ from protocol.names import (
 
 @dataclass(frozen=True, slots=True)
 class UseDisks:
-    """All clustered disks: register with each. With one that is not named the node has no
-    business any more.
-    """
+    """The full list of clustered disks. Register with each, and stop using any that is missing."""
 
     cluster: ClusterId
     term: Term
@@ -42,7 +41,7 @@ class UseDisks:
 
 @dataclass(frozen=True, slots=True)
 class GrantDisk:
-    """Guests' I/O and mounting are allowed through the first `registrations` that were made."""
+    """Allow guest I/O and mounting through the node's first `registrations` registrations."""
 
     cluster: ClusterId
     term: Term
@@ -53,7 +52,7 @@ class GrantDisk:
 
 @dataclass(frozen=True, slots=True)
 class FenceDisk:
-    """Remove all keys of `lives` with PREEMPT AND ABORT, and answer DiskFenced."""
+    """Remove all keys of `lives` with PREEMPT AND ABORT, and reply `DiskFenced`."""
 
     cluster: ClusterId
     term: Term
@@ -64,9 +63,9 @@ class FenceDisk:
 
 @dataclass(frozen=True, slots=True)
 class OwnDisk:
-    """Be the owner under `epoch`: see to the reservation, mount, answer DiskOwned.
+    """Take ownership at `epoch`: secure the reservation, mount, and reply `DiskOwned`.
 
-    `volume` is empty for a disk that has none to mount.
+    `volume` is empty if the disk has no volume to mount.
     """
 
     cluster: ClusterId
@@ -81,8 +80,9 @@ class OwnDisk:
 
 @dataclass(frozen=True, slots=True)
 class ReleaseDisk:
-    """Own it no more: stop serving, flush, unmount, answer DiskReleased. `clear`: it leaves the
-    cluster, so all keys and the reservation are removed from it as well.
+    """Give up ownership: stop serving, flush, unmount, and reply `DiskReleased`.
+
+    With `clear` the disk leaves the cluster, so all keys and the reservation are removed too.
     """
 
     cluster: ClusterId
@@ -95,9 +95,7 @@ class ReleaseDisk:
 
 @dataclass(frozen=True, slots=True)
 class FormatDisk:
-    """Make an empty volume with this label; to the owner, before it mounts. Over what is not
-    blank only with `force`.
-    """
+    """To the owner, before it mounts: create an empty volume. A non-blank disk needs `force`."""
 
     cluster: ClusterId
     term: Term
@@ -110,7 +108,7 @@ class FormatDisk:
 
 @dataclass(frozen=True, slots=True)
 class CheckVolume:
-    """To the owner: compare everything on the volume with everything else, and answer."""
+    """To the owner: check the volume's consistency and reply `VolumeChecked`."""
 
     cluster: ClusterId
     term: Term
@@ -122,9 +120,9 @@ class CheckVolume:
 
 @dataclass(frozen=True, slots=True)
 class RemoveFiles:
-    """To the owner: the VM is deleted for good, and its folder on the volume with it.
+    """To the owner: remove the folder of a deleted VM.
 
-    `vm_epoch` was its last: what a newer VM of that name has opened is not meant.
+    `vm_epoch` is the VM's last epoch. Files opened by a newer VM of the same name are not affected.
     """
 
     cluster: ClusterId
@@ -138,10 +136,12 @@ class RemoveFiles:
 
 @dataclass(frozen=True, slots=True)
 class VolumeAt:
-    """Where a volume is served, and how it is to be used. No owner: its I/O waits.
+    """A volume's owner and I/O mode. While it has no owner, its I/O is queued.
 
-    `networks` is the order in which to try the owner's addresses.
+    `networks` gives the order in which to try the owner's addresses.
     """
+
+    wire_tag: ClassVar[str] = "VolumeAt"
 
     cluster: ClusterId
     term: Term
@@ -157,7 +157,9 @@ class VolumeAt:
 
 @dataclass(frozen=True, slots=True)
 class VolumeGone:
-    """The disk is no shared volume any more: its folder goes."""
+    """The disk is no longer a shared volume. Remove its folder."""
+
+    wire_tag: ClassVar[str] = "VolumeGone"
 
     cluster: ClusterId
     term: Term
@@ -168,7 +170,7 @@ class VolumeGone:
 
 @dataclass(frozen=True, slots=True)
 class DiskReport:
-    """All that the node sees of disks and volumes; what is not in it is not seen any more."""
+    """All disks and volumes that the node sees. Replaces the previous report."""
 
     cluster: ClusterId
     term: Term
@@ -176,7 +178,7 @@ class DiskReport:
     disks: tuple[DiskStatus, ...]
     volumes: tuple[VolumeStatus, ...]
     root: str = ""
-    """The folder of the volumes as it stands on this node; empty where there is none."""
+    """The current volume root folder on this node; empty if there is none."""
 
     trouble: FolderTrouble = FolderTrouble.NONE
     trouble_text: str = ""
@@ -184,8 +186,9 @@ class DiskReport:
 
 @dataclass(frozen=True, slots=True)
 class DiskFenced:
-    """No key of `lives` is left on the disk and none of their commands is under way; with a
-    `reason` that is not known, and why.
+    """No key of `lives` remains, and none of their commands is in flight.
+
+    If `reason` is set, this could not be confirmed.
     """
 
     cluster: ClusterId
@@ -198,8 +201,9 @@ class DiskFenced:
 
 @dataclass(frozen=True, slots=True)
 class DiskOwned:
-    """It is the owner's: reserved, and mounted if it has a volume; with a `reason` it is not, and
-    this life will do nothing more under this epoch.
+    """The sender owns the disk: it is reserved, and its volume, if any, is mounted.
+
+    If `reason` is set, that failed, and this incarnation will do nothing more at this epoch.
     """
 
     cluster: ClusterId
@@ -212,10 +216,10 @@ class DiskOwned:
 
 @dataclass(frozen=True, slots=True)
 class DiskReleased:
-    """This life owns it no more, under this epoch or an older one, and never will again.
+    """This incarnation has permanently given up ownership at this and all older epochs.
 
-    `is_clean`: all that it sent has been answered, and its registration stands. Otherwise its keys
-    up to `generation` have to be preempted before anybody else owns it; `reason` says why.
+    `is_clean` means that all its commands completed and it is still registered. Otherwise `reason`
+    says why not, and its keys up to `generation` must be preempted before another node takes over.
     """
 
     cluster: ClusterId
@@ -230,8 +234,9 @@ class DiskReleased:
 
 @dataclass(frozen=True, slots=True)
 class DiskLost:
-    """The target has refused the sender's key: it was preempted, or the reservation is another's.
-    Guests that need the disk end as failed.
+    """The iSCSI target rejected the sender's key: it was preempted, or the reservation conflicts.
+
+    Guests that need the disk fail.
     """
 
     cluster: ClusterId
@@ -244,7 +249,7 @@ class DiskLost:
 
 @dataclass(frozen=True, slots=True)
 class DiskFormatted:
-    """Answers FormatDisk: a volume of this label is there; with a `reason` it is not, and why."""
+    """The reply to `FormatDisk`. The volume was created unless `reason` is set."""
 
     cluster: ClusterId
     term: Term
@@ -257,8 +262,9 @@ class DiskFormatted:
 
 @dataclass(frozen=True, slots=True)
 class VolumeChecked:
-    """Answers CheckVolume: `findings` are sentences, none if all is well; `reason`: it could not
-    be checked.
+    """The reply to `CheckVolume`.
+
+    `findings` has one sentence per problem. `reason` is set if the check could not run.
     """
 
     cluster: ClusterId
@@ -274,7 +280,7 @@ class VolumeChecked:
 
 @dataclass(frozen=True, slots=True)
 class FilesRemoved:
-    """Answers RemoveFiles: nothing of the VM is on the volume; with a `reason` something is."""
+    """The reply to `RemoveFiles`. If `reason` is set, some of the VM's files remain."""
 
     cluster: ClusterId
     term: Term
@@ -288,8 +294,9 @@ class FilesRemoved:
 
 @dataclass(frozen=True, slots=True)
 class RequestRefused:
-    """A guest that stands still for a migration asked for something of its disk under `epoch`. It
-    was not carried out: after the commit nothing that comes from the source may be.
+    """A guest that is paused for migration issued a disk request at `epoch`.
+
+    It was not executed, because no I/O from the source may reach the disk after the commit.
     """
 
     cluster: ClusterId

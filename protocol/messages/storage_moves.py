@@ -1,7 +1,7 @@
-"""The control link about the files of running VMs that move to another volume.
+"""Control link messages for storage migration of running VMs.
 
-Which of the two places counts is decided in the store; what each word promises is in
-docs/concepts/csv.md.
+The store decides whether the old or the new files are authoritative. The guarantees of each message
+are in docs/concepts/csv.md.
 """
 
 from dataclasses import dataclass
@@ -11,7 +11,7 @@ from protocol.names import ClusterId, Epoch, Incarnation, Term, VmName, VmSpec
 
 @dataclass(frozen=True, slots=True)
 class MoveStorage:
-    """Copy the VM's files to where `spec` has them; from now on each write goes to both places."""
+    """Copy the VM's files to the location in `spec`, and mirror all writes from now on."""
 
     cluster: ClusterId
     term: Term
@@ -24,7 +24,7 @@ class MoveStorage:
 
 @dataclass(frozen=True, slots=True)
 class StorageDecided:
-    """`switched`: the new files are the VM's, so leave the old ones; else the other way round."""
+    """The decision: use the new files if `switched` is set, otherwise keep the old ones."""
 
     cluster: ClusterId
     term: Term
@@ -38,7 +38,7 @@ class StorageDecided:
 
 @dataclass(frozen=True, slots=True)
 class StorageProgress:
-    """So much of the VM's disks has been copied by now."""
+    """How much of the VM's disks has been copied."""
 
     cluster: ClusterId
     term: Term
@@ -52,8 +52,9 @@ class StorageProgress:
 
 @dataclass(frozen=True, slots=True)
 class StorageMirrored:
-    """The consent: all is copied, and every write is answered only once both places have it, until
-    it is decided which of them counts.
+    """The prepare vote: the copy is complete.
+
+    Until the decision, a write is acknowledged only once both locations have it.
     """
 
     cluster: ClusterId
@@ -66,7 +67,7 @@ class StorageMirrored:
 
 @dataclass(frozen=True, slots=True)
 class StorageMoveFailed:
-    """The new place cannot be had, and why: it ought to be decided for the old one."""
+    """The new location is unusable. The coordinator should decide for the old one."""
 
     cluster: ClusterId
     term: Term
@@ -79,7 +80,7 @@ class StorageMoveFailed:
 
 @dataclass(frozen=True, slots=True)
 class StorageMoveEnded:
-    """Answers StorageDecided: the VM lives by the decision."""
+    """The reply to `StorageDecided`: the decision has been applied."""
 
     cluster: ClusterId
     term: Term

@@ -1,4 +1,4 @@
-"""The control link about VMs that are off and leave the cluster as files, or come into it so."""
+"""Control link messages for exporting and importing VMs that are off."""
 
 from dataclasses import dataclass
 
@@ -7,8 +7,10 @@ from protocol.names import ClusterId, Epoch, Incarnation, Term, VmName, VmSpec
 
 @dataclass(frozen=True, slots=True)
 class TransferFiles:
-    """Copy all files of the VM into a new folder in `folder`; or, `inwards`, from its own folder
-    there to where `spec` has them.
+    """Export the VM's files to a new subfolder of `folder`.
+
+    If `inwards` is set, import them instead, from the VM's exported folder to the location in
+    `spec`.
     """
 
     cluster: ClusterId
@@ -24,7 +26,7 @@ class TransferFiles:
 
 @dataclass(frozen=True, slots=True)
 class CancelTransfer:
-    """Nobody wants the files any more: stop, and remove what of them was made outside."""
+    """Stop the transfer, and remove any files that it created outside the cluster."""
 
     cluster: ClusterId
     term: Term
@@ -35,7 +37,7 @@ class CancelTransfer:
 
 @dataclass(frozen=True, slots=True)
 class TransferProgress:
-    """So much of the VM's files has been copied by now."""
+    """How much of the VM's files has been copied."""
 
     cluster: ClusterId
     term: Term
@@ -48,7 +50,7 @@ class TransferProgress:
 
 @dataclass(frozen=True, slots=True)
 class TransferEnded:
-    """All files are there, on stable storage; with a `reason` they are not, and why."""
+    """All files are on stable storage at the destination, unless `reason` is set."""
 
     cluster: ClusterId
     term: Term

@@ -1,17 +1,18 @@
-"""Validation: what a node is asked to measure of itself, of the ways to others, and of disks.
+"""Cluster validation messages: host inventory, connectivity tests and disk tests.
 
-Nothing of it needs a cluster: nodes are validated before one is formed.
+None of them needs a cluster, because nodes are validated before one is formed.
 """
 
 import enum
 from dataclasses import dataclass
+from typing import ClassVar
 
 from protocol.disks import DiskContent, DiskId
 from protocol.names import ClusterId, Endpoint, Incarnation, NetworkName, NodeName, Term
 
 
 class Topic(enum.Enum):
-    """What a node lists of its machine, each as rows of words."""
+    """A section of the host inventory."""
 
     BIOS = "bios"
     ENVIRONMENT = "environment"
@@ -32,7 +33,7 @@ class Topic(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """`rows` of one topic; the first word of each names what the others tell of."""
+    """The inventory rows of one topic. The first cell of each row names the item."""
 
     topic: Topic
     rows: tuple[tuple[str, ...], ...]
@@ -40,12 +41,14 @@ class Listing:
 
 @dataclass(frozen=True, slots=True)
 class LookAround:
-    """Tell of the machine, and of every disk that is seen."""
+    """Collect the inventory of the host and of all visible disks."""
+
+    wire_tag: ClassVar[str] = "LookAround"
 
 
 @dataclass(frozen=True, slots=True)
 class Peer:
-    """Another node, where its agent listens."""
+    """Another node and its agent's endpoint."""
 
     node: NodeName
     endpoint: Endpoint
@@ -53,13 +56,15 @@ class Peer:
 
 @dataclass(frozen=True, slots=True)
 class ReachPeers:
-    """Go from each own address to each address of `peers`."""
+    """Test connectivity from each local address to each address of `peers`."""
+
+    wire_tag: ClassVar[str] = "ReachPeers"
 
     peers: tuple[Peer, ...]
 
 
 class Deed(enum.Enum):
-    """What is tried on a disk, each time under a key that only validation has."""
+    """A disk test operation, run under a validation-only key. The values are on the wire."""
 
     CLEAN = "remove what an earlier validation has left"
     REGISTER = "register the key"
@@ -70,7 +75,7 @@ class Deed(enum.Enum):
 
 
 class DiskSaid(enum.Enum):
-    """What the disk said to a deed."""
+    """The outcome of a disk test operation. The values are part of the wire format."""
 
     DONE = "done"
     CONFLICT = "refused, since a reservation or key is another's"
@@ -79,7 +84,7 @@ class DiskSaid(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class Trial:
-    """One deed on one disk; the `victim` of PREEMPT is the node that holds it."""
+    """One operation on one disk. For PREEMPT, `victim` is the node that holds the reservation."""
 
     disk: DiskId
     deed: Deed
@@ -88,7 +93,9 @@ class Trial:
 
 @dataclass(frozen=True, slots=True)
 class TryDisks:
-    """Carry out all `trials` at once. A disk that this node uses for the cluster is refused."""
+    """Run all `trials` concurrently. Disks that this node uses for the cluster are refused."""
+
+    wire_tag: ClassVar[str] = "TryDisks"
 
     trials: tuple[Trial, ...]
 
@@ -98,7 +105,10 @@ Task = LookAround | ReachPeers | TryDisks
 
 @dataclass(frozen=True, slots=True)
 class Measure:
-    """Answered with Measured under the same `request`. `cluster` is empty for a node of none."""
+    """Run a validation task. The reply is `Measured` with the same `request`.
+
+    `cluster` is empty for an unclustered node.
+    """
 
     cluster: ClusterId
     term: Term
@@ -109,7 +119,7 @@ class Measure:
 
 @dataclass(frozen=True, slots=True)
 class DiskLook:
-    """A disk as one node finds it. `keys` counts registrations that are not a validation's."""
+    """A disk as seen by one node. `keys` counts registrations other than validation keys."""
 
     disk: DiskId
     product: str
@@ -121,12 +131,14 @@ class DiskLook:
     content: DiskContent
     keys: int = 0
     reason: str = ""
-    """Why it could not be asked all that, as a sentence."""
+    """A full sentence on why the disk could not be queried completely."""
 
 
 @dataclass(frozen=True, slots=True)
 class Surroundings:
-    """The answer to LookAround."""
+    """The result of `CollectInventory`."""
+
+    wire_tag: ClassVar[str] = "Surroundings"
 
     listings: tuple[Listing, ...]
     disks: tuple[DiskLook, ...] = ()
@@ -134,10 +146,10 @@ class Surroundings:
 
 @dataclass(frozen=True, slots=True)
 class WayTried:
-    """From this node's address on `network` to that of `node` on `there`.
+    """The connectivity from this node's address on `network` to `node` on `peer_network`.
 
-    `heard` of `sent` datagrams came back, in `delay_s` there and back in the middle. `shut` names
-    the TCP doors of the node that did not open, each with the reason.
+    `received` of `sent` datagrams were echoed, with a median round-trip time of `delay_s`.
+    `closed_ports` lists the TCP ports that could not be reached, each with the reason.
     """
 
     network: NetworkName
@@ -151,15 +163,18 @@ class WayTried:
 
 @dataclass(frozen=True, slots=True)
 class PeersReached:
-    """The answer to ReachPeers."""
+    """The result of `ProbePeers`."""
+
+    wire_tag: ClassVar[str] = "PeersReached"
 
     ways: tuple[WayTried, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Tried:
-    """What became of one Trial. REWRITE tells how long the slowest read and write took, and the
-    digest of what the disk holds there.
+    """The result of one `DiskTest`.
+
+    REWRITE also reports the slowest read and write, and the digest of the blocks.
     """
 
     disk: DiskId
@@ -174,7 +189,9 @@ class Tried:
 
 @dataclass(frozen=True, slots=True)
 class DisksTried:
-    """The answer to TryDisks."""
+    """The result of `RunDiskTests`."""
+
+    wire_tag: ClassVar[str] = "DisksTried"
 
     tried: tuple[Tried, ...]
 
@@ -184,7 +201,7 @@ Found = Surroundings | PeersReached | DisksTried
 
 @dataclass(frozen=True, slots=True)
 class Measured:
-    """The answer to Measure."""
+    """The reply to `Measure`."""
 
     cluster: ClusterId
     term: Term
@@ -195,7 +212,7 @@ class Measured:
 
 @dataclass(frozen=True, slots=True)
 class Echo:
-    """A datagram to the door of heartbeats that comes back as EchoAnswer, to where it came from."""
+    """A datagram to the heartbeat port, which is answered to its sender with `EchoAnswer`."""
 
     number: int
 

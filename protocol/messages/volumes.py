@@ -1,31 +1,30 @@
-"""A shared volume between agents: what a node asks the volume's owner, over TCP.
+"""The CSV protocol: requests from a node to the owner of a shared volume, over TCP.
 
-One connection is for one volume under one epoch, which `Attach` names; when the epoch is over the
-owner ends it, so nothing said on it can be of another. Requests are numbered by who asks, many may
-be under way, and each is answered once. Of a message with `payload_bytes` so many bytes of file
-data follow the frame as they are: they go from the socket to where they belong.
+A connection serves one volume at one epoch, both named in `Attach`. The owner closes it when the
+epoch ends, so no request can cross epochs. The client numbers its requests and may pipeline them;
+each gets one reply. If a message has `payload_bytes`, that many raw bytes of file data follow the
+frame and are read directly into their destination.
 """
 
 from dataclasses import dataclass
+from typing import ClassVar
 
 from protocol.disks import DiskId
 from protocol.names import ClusterId, Epoch, Incarnation, VmName
 
 PAYLOAD_BYTES_MAX = 1024 * 1024
-"""Of file data behind one frame. Whoever has more asks more often."""
+"""Maximum file data per frame. Larger I/O is split into several requests."""
 
 EXTENTS_MAX = 2048
-"""In one answer; the rest is asked for by `LookAtFile`."""
+"""Maximum extents per reply. `GetExtents` fetches the rest."""
 
 ENTRIES_MAX = 1024
-"""Of a folder in one answer; the rest is asked for by `ListFolder` with the last name that came."""
+"""Maximum folder entries per reply. `ListFolder` with the last name received fetches the rest."""
 
 
 @dataclass(frozen=True, slots=True)
 class FileExtent:
-    """Neighbouring blocks of the disk, of 4096 bytes each, in the order of the file; not `written`:
-    they are zeros.
-    """
+    """A run of contiguous 4096-byte disk blocks in a file. Reads as zeros unless `written`."""
 
     start: int
     blocks: int
@@ -34,7 +33,7 @@ class FileExtent:
 
 @dataclass(frozen=True, slots=True)
 class FolderEntry:
-    """A file or a folder, as its folder lists it."""
+    """One entry of a folder listing."""
 
     name: str
     is_folder: bool
@@ -43,7 +42,7 @@ class FolderEntry:
 
 @dataclass(frozen=True, slots=True)
 class Attach:
-    """First frame: `incarnation` will use the volume on `disk`, which is owned under `epoch`."""
+    """The first frame: `incarnation` attaches to the volume on `disk`, owned at `epoch`."""
 
     cluster: ClusterId
     disk: DiskId
@@ -53,7 +52,7 @@ class Attach:
 
 @dataclass(frozen=True, slots=True)
 class Attached:
-    """The owner takes this connection."""
+    """The owner accepts the connection."""
 
     disk: DiskId
     epoch: Epoch
@@ -62,9 +61,7 @@ class Attached:
 
 @dataclass(frozen=True, slots=True)
 class OpenFile:
-    """Open what is at `path`; for writing on behalf of `vm` under its epoch, which shuts out every
-    older one.
-    """
+    """Open `path`. Opening for writing on behalf of `vm` at `vm_epoch` fences older epochs."""
 
     request: int
     path: str
@@ -75,7 +72,9 @@ class OpenFile:
 
 @dataclass(frozen=True, slots=True)
 class LookAtFile:
-    """The extents of an open file again, from the one with this number on."""
+    """Request the extents of an open file, starting at index `first`."""
+
+    wire_tag: ClassVar[str] = "LookAtFile"
 
     request: int
     grant: int
@@ -84,7 +83,7 @@ class LookAtFile:
 
 @dataclass(frozen=True, slots=True)
 class FileOpened:
-    """Where the file lies: its extents from number `first` on, of `extents_total`."""
+    """The file's layout: its extents from index `first`, out of `extents_total`."""
 
     request: int
     grant: int
@@ -97,7 +96,7 @@ class FileOpened:
 
 @dataclass(frozen=True, slots=True)
 class CloseFile:
-    """The grant goes back: none of its I/O is under way, and none will be."""
+    """Return the grant. No I/O is in flight under it, and none will be issued."""
 
     request: int
     grant: int
@@ -105,8 +104,9 @@ class CloseFile:
 
 @dataclass(frozen=True, slots=True)
 class ConvertExtents:
-    """Make these bytes of the file writable straight on the disk: what was never written there
-    becomes zeros. Answered by FileOpened with the new extents.
+    """Prepare a byte range for direct writes by zeroing its unwritten blocks.
+
+    The reply is `FileOpened` with the new extents.
     """
 
     request: int
@@ -117,7 +117,7 @@ class ConvertExtents:
 
 @dataclass(frozen=True, slots=True)
 class CreateFile:
-    """Make a file of this size, all zeros, or a folder (then the size is 0)."""
+    """Create a zero-filled file of `size_bytes`, or a folder (with size 0)."""
 
     request: int
     path: str
@@ -133,7 +133,7 @@ class DeleteFile:
 
 @dataclass(frozen=True, slots=True)
 class RenameFile:
-    """`replaces`: a file that has the new path already is deleted by it."""
+    """Rename `path`. With `replaces`, an existing file at the new path is deleted."""
 
     request: int
     path: str
@@ -150,7 +150,7 @@ class GrowFile:
 
 @dataclass(frozen=True, slots=True)
 class ListFolder:
-    """What lies in a folder, by name, from the one after `after` on."""
+    """List a folder in name order, starting after the name `after`."""
 
     request: int
     path: str
@@ -159,7 +159,7 @@ class ListFolder:
 
 @dataclass(frozen=True, slots=True)
 class FolderListed:
-    """`is_whole`: nothing comes after these."""
+    """A page of a folder listing. `is_whole` marks the last one."""
 
     request: int
     entries: tuple[FolderEntry, ...]
@@ -176,7 +176,7 @@ class ReadFile:
 
 @dataclass(frozen=True, slots=True)
 class FileRead:
-    """Answers ReadFile; the bytes follow."""
+    """The reply to `ReadFile`. The data follows the frame."""
 
     request: int
     payload_bytes: int
@@ -184,7 +184,7 @@ class FileRead:
 
 @dataclass(frozen=True, slots=True)
 class WriteFile:
-    """Write the bytes that follow; `is_durable`: on stable storage when it is answered."""
+    """Write the data that follows. With `is_durable`, reply only once it is on stable storage."""
 
     request: int
     grant: int
@@ -195,15 +195,17 @@ class WriteFile:
 
 @dataclass(frozen=True, slots=True)
 class FlushVolume:
-    """All that was written before is on stable storage when it is answered."""
+    """Flush all earlier writes to stable storage before replying."""
 
     request: int
 
 
 @dataclass(frozen=True, slots=True)
 class Redirect:
-    """All file data of this node goes through the owner from now on. Its keys up to `generation`
-    are removed first (0: it has none out, and none of its direct I/O is under way).
+    """Switch this node to redirected I/O through the owner.
+
+    Its keys up to `generation` are removed first. 0 means that it has no keys and no direct I/O in
+    flight.
     """
 
     request: int
@@ -212,22 +214,23 @@ class Redirect:
 
 @dataclass(frozen=True, slots=True)
 class GoDirect:
-    """File data goes straight to the disk from now on; none is under way through the owner."""
+    """Switch this node to direct I/O. It has no redirected I/O in flight."""
 
     request: int
 
 
 @dataclass(frozen=True, slots=True)
 class Done:
-    """It is done, and durable if it was about names, sizes or grants."""
+    """The request succeeded. Changes to names, sizes and grants are durable."""
 
     request: int
 
 
 @dataclass(frozen=True, slots=True)
 class Failed:
-    """It is not done. `code` is the kind of error, `definite` whether nothing of it ever will be;
-    request 0 is the connection itself, which ends.
+    """The request failed. `code` is the error type; `definite` means it will never take effect.
+
+    Request 0 refers to the connection itself, which is then closed.
     """
 
     request: int

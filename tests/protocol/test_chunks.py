@@ -26,7 +26,7 @@ def test_what_was_cut_is_whole_again_with_the_last_part(size: int) -> None:
 
 
 def test_more_than_goes_into_parts_is_refused() -> None:
-    with pytest.raises(ValueError, match="at most"):
+    with pytest.raises(ValueError, match="exceeds the limit"):
         cut(b"x" * (CONTENT_BYTES_MAX + 1))
 
 

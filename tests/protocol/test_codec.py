@@ -4,7 +4,7 @@ import enum
 import math
 import tracemalloc
 from dataclasses import dataclass, field
-from typing import Any, NewType
+from typing import Any, ClassVar, NewType
 
 import msgpack  # type: ignore[import-untyped]
 import pytest
@@ -108,6 +108,47 @@ def tree_with(**changed: Any) -> bytes:
     return wire(*plain[1:])
 
 
+@dataclass(frozen=True, slots=True)
+class Needle:
+    wire_tag: ClassVar[str] = "Leaf"
+
+    length: Metres
+
+
+@dataclass(frozen=True, slots=True)
+class Twig:
+    tip: Needle | Fruit
+
+
+def test_pinned_tag_replaces_the_class_name_on_the_wire():
+    renamed = Registry((Needle,), version=1, oldest=1)
+
+    assert renamed.encode(Needle(Metres(3))) == TREES.encode(Leaf(Metres(3)))
+    assert renamed.decode(wire(3, name="Leaf")) == Needle(Metres(3))
+    with pytest.raises(UnknownMessage):
+        renamed.decode(wire(3, name="Needle"))
+
+
+def test_pinned_tag_applies_inside_a_union():
+    twigs = Registry((Twig,), version=1, oldest=1)
+    data = wire(["Leaf", 3], name="Twig")
+
+    assert twigs.encode(Twig(Needle(Metres(3)))) == data
+    assert twigs.decode(data) == Twig(Needle(Metres(3)))
+
+
+def test_pinned_tag_is_not_inherited():
+    class Thorn(Needle):
+        pass
+
+    assert schema.wire_tag(Thorn) == "Thorn"
+
+
+def test_two_classes_cannot_share_a_tag():
+    with pytest.raises(AssertionError, match="wire tag"):
+        Registry((Leaf, Needle), version=1, oldest=1)
+
+
 def test_the_bytes_are_version_name_and_fields() -> None:
     assert encode(PING) == b"\x01\x94\xa4Ping\xa3lab\x03\x11"
     assert encode_frame(PING) == b"\x00\x00\x00\x0d" + encode(PING)
@@ -122,33 +163,33 @@ def test_every_type_of_field_comes_back(tree: Tree) -> None:
 @pytest.mark.parametrize(
     ("changed", "sentence"),
     [
-        ({"count": True}, r"Tree\.count: an int is wanted, not bool"),
-        ({"count": 1.0}, r"Tree\.count: an int is wanted, not float"),
-        ({"count": 2**63}, r"Tree\.count: an int of 64 bits"),
-        ({"height": True}, r"Tree\.height: a float is wanted"),
+        ({"count": True}, r"Tree\.count: expected an int, got bool"),
+        ({"count": 1.0}, r"Tree\.count: expected an int, got float"),
+        ({"count": 2**63}, r"Tree\.count: expected a signed 64-bit int"),
+        ({"height": True}, r"Tree\.height: expected a float"),
         ({"height": math.nan}, "finite"),
         ({"height": math.inf}, "finite"),
-        ({"name": b"oak"}, r"Tree\.name: a str is wanted, not bytes"),
+        ({"name": b"oak"}, r"Tree\.name: expected a str, got bytes"),
         ({"name": "x" * (schema.STRING_CHARS_MAX + 1)}, "characters"),
-        ({"seal": "oak"}, "bytes is wanted"),
-        ({"tall": 1}, "a bool is wanted"),
+        ({"seal": "oak"}, "expected bytes"),
+        ({"tall": 1}, "expected a bool"),
         ({"colour": "green"}, "a value of Colour"),
         ({"colour": ["red"]}, "a value of Colour"),
-        ({"lamps": 4}, "flags of Lamp"),
-        ({"lamps": -1}, "flags of Lamp"),
-        ({"lamps": True}, "flags of Lamp"),
-        ({"leaf": None}, "Leaf has 1 fields"),
-        ({"leaf": [1, 2]}, "Leaf has 1 fields"),
-        ({"leaves": [[1], ["2"]]}, r"Tree\.leaves: Leaf\.length: an int"),
-        ({"leaves": 3}, "a list is wanted"),
+        ({"lamps": 4}, "Lamp flags"),
+        ({"lamps": -1}, "Lamp flags"),
+        ({"lamps": True}, "Lamp flags"),
+        ({"leaf": None}, "1 field of Leaf"),
+        ({"leaf": [1, 2]}, "1 field of Leaf"),
+        ({"leaves": [[1], ["2"]]}, r"Tree\.leaves: Leaf\.length: expected an int"),
+        ({"leaves": 3}, "expected a list"),
         ({"pair": ["x"]}, "a list of 2"),
         ({"pair": ["x", 1, 1]}, "a list of 2"),
-        ({"note": 3}, "a str is wanted"),
+        ({"note": 3}, "expected a str"),
         ({"best": ["Nut", 1]}, "one of Leaf, Fruit"),
         ({"best": None}, "one of Leaf, Fruit"),
         ({"best": [["Leaf"], 1]}, "one of Leaf, Fruit"),
         ({"best": []}, "one of Leaf, Fruit"),
-        ({"rest": ["Leaf"]}, "Leaf has 1 fields"),
+        ({"rest": ["Leaf"]}, "1 field of Leaf"),
     ],
 )
 def test_a_field_of_the_wrong_kind_is_named(changed: dict[str, Any], sentence: str) -> None:
@@ -170,7 +211,7 @@ def test_an_int_is_taken_for_a_float() -> None:
 
 @pytest.mark.parametrize("fields", [(), (1,), ("lab", 3), ("lab", 3, 17, 4)])
 def test_missing_and_extra_fields_are_refused(fields: tuple[Any, ...]) -> None:
-    with pytest.raises(BadFrame, match="Ping has 3 fields"):
+    with pytest.raises(BadFrame, match="3 fields of Ping"):
         decode(wire(*fields, name="Ping"))
 
 
@@ -239,7 +280,7 @@ def test_no_bytes_at_all_are_a_truncation() -> None:
 
 @pytest.mark.parametrize("version", [0, PROTOCOL_VERSION + 1, 255])
 def test_a_version_that_is_not_spoken_is_refused_with_both_named(version: int) -> None:
-    spoken = f"version {version}, this side {OLDEST_VERSION} to {PROTOCOL_VERSION}"
+    spoken = f"version {version}, this side supports {OLDEST_VERSION} to {PROTOCOL_VERSION}"
 
     with pytest.raises(VersionMismatch, match=spoken):
         decode(wire("lab", 3, 17, name="Ping", version=version))
@@ -334,7 +375,7 @@ plain_data = scalars | st.lists(scalars | st.lists(scalars, max_size=6), max_siz
 @given(st.sampled_from(MESSAGES.kinds), st.lists(plain_data, max_size=16))
 def test_well_named_nonsense_never_ends_in_another_exception(kind: type, fields: list[Any]) -> None:
     try:
-        message = decode(wire(*fields, name=kind.__name__))
+        message = decode(wire(*fields, name=schema.wire_tag(kind)))
     except ProtocolError:
         return
     assert type(message) is kind
@@ -358,7 +399,7 @@ def test_a_flipped_byte_gives_a_message_or_a_protocol_error(data: st.DataObject)
 def test_a_number_of_authority_is_bounded_far_from_the_end_of_ints(number: int) -> None:
     plain = msgpack.packb(["Ping", "lab", number, 17])
 
-    with pytest.raises(BadFrame, match=r"Ping\.term: a number from 0 to"):
+    with pytest.raises(BadFrame, match=r"Ping\.term: expected a number from 0 to"):
         decode(b"\x01" + plain)
     with pytest.raises(BadFrame):
         encode(Ping(ClusterId("lab"), Term(number), 17))

@@ -24,7 +24,7 @@ def test_a_frame_may_come_byte_by_byte() -> None:
 
 
 def test_a_frame_of_4_gib_is_refused_by_its_length_alone() -> None:
-    with pytest.raises(FrameTooBig, match=r"4294967295 bytes, at most 1048576"):
+    with pytest.raises(FrameTooBig, match=r"4294967295 bytes .* 1048576"):
         FrameReader().feed(b"\xff\xff\xff\xff")
 
 

@@ -230,15 +230,15 @@ async def test_a_host_that_does_not_answer_is_unreachable_within_the_timeout() -
 
 @pytest.mark.parametrize("host", ["", "0.0.0.0", "::", "0", "::ffff:0.0.0.0"])
 async def test_no_server_listens_on_every_address(host: str) -> None:
-    with pytest.raises(Refused, match="every address"):
+    with pytest.raises(Refused, match="wildcard address"):
         await serve_links(host, 0, echo)
 
 
 @pytest.mark.parametrize("port", [-1, 65536])
 async def test_an_impossible_port_is_refused(port: int) -> None:
-    with pytest.raises(Refused, match="is no port"):
+    with pytest.raises(Refused, match="invalid port"):
         await serve_links("127.0.0.1", port, echo)
-    with pytest.raises(Refused, match="is no port"):
+    with pytest.raises(Refused, match="invalid port"):
         await open_link("127.0.0.1", port)
 
 
