@@ -1,5 +1,6 @@
-"""What a migration of a guest would cost, from what the guest was seen to write. Nothing here acts.
+"""Predicts the cost of migrating a guest from samples of its writes.
 
-curve.py knows how many pages a guest writes in a time, passes.py plays the passes of pre-copy with
-the very policies that lead real ones, prediction.py makes figures with bounds of it.
+Start with prediction.py, which produces the estimates and their bounds. rounds.py simulates
+pre-copy with the same policies that drive real migrations, on the working set curve from
+working_set.py. samples.py and io/sampler.py take the samples, and sampling.py handles the request.
 """

@@ -1,7 +1,7 @@
-"""A guest's writes as classes of pages, each page of a class written at random at one rate.
+"""Models a guest's writes as classes of pages, each written at random at one rate.
 
-Hot, warm and cold (Clark et al., NSDI 2005): what is sampled for a second says with this what to
-expect of a minute.
+Fitting hot, warm and cold classes (Clark et al., NSDI 2005) extrapolates a second of samples to a
+minute.
 """
 
 from collections.abc import Sequence
@@ -12,20 +12,21 @@ import numpy.typing as npt
 Numbers = npt.NDArray[np.float64]
 
 RATES_PER_S = np.geomspace(0.003, 3000.0, 37)
-"""Rates of one page; the classes that are found are few of these."""
+"""Candidate write rates per page. A fit uses only a few of them."""
 
 _STEPS_MAX = 200
 _TINY = 1e-9
 
 
 def classes(seconds: Sequence[float], pages: Sequence[float]) -> tuple[Numbers, Numbers]:
-    """Rates and sizes of the classes that explain best how many pages were written in windows of
-    `seconds`: the sum over classes of size x (1 - exp(-rate x seconds)).
+    """Return the rates and sizes of the classes that best fit the sampled windows.
+
+    The model for the pages written in t seconds is the sum of size * (1 - exp(-rate * t)).
     """
     times, seen = np.asarray(seconds, float), np.asarray(pages, float)
     if not len(times) or seen.max(initial=0.0) <= 0:
         return np.empty(0), np.empty(0)
-    # Each window counts by its own size: the small ones are as telling as the long.
+    # Minimise the relative error, so that short windows count as much as long ones.
     weight = 1.0 / np.maximum(seen, 1.0)
     parts = -np.expm1(-np.outer(times, RATES_PER_S))
     sizes = _least_squares(parts * weight[:, None], seen * weight)
@@ -34,7 +35,7 @@ def classes(seconds: Sequence[float], pages: Sequence[float]) -> tuple[Numbers, 
 
 
 def _least_squares(a: Numbers, b: Numbers) -> Numbers:
-    """The x of no negative part for which |ax - b| is least (Lawson and Hanson, 1974)."""
+    """Minimise |ax - b| subject to x >= 0 (Lawson and Hanson, 1974)."""
     columns = a.shape[1]
     x, used = np.zeros(columns), np.zeros(columns, bool)
     for _ in range(_STEPS_MAX):

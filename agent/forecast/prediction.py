@@ -1,7 +1,7 @@
-"""What a migration would cost by one policy: rounds, bytes, total time, blackout, each with bounds.
+"""Predicts rounds, bytes, total time and blackout of a migration under one policy, with bounds.
 
-Every corner of what is uncertain (how much the guest writes, how fast the wire is) is played; the
-limits follow from the policy's own rules alone (Akoush et al., MASCOTS 2010).
+It simulates the corner cases of the two uncertain inputs, write rate and network speed. The hard
+limits follow from the policy's stop rules alone (Akoush et al., MASCOTS 2010).
 """
 
 from collections.abc import Sequence
@@ -16,7 +16,7 @@ from protocol.migration_options import Compress, MigrationOptions
 from protocol.names import PAGE_BYTES
 
 HEADERS = 0.005
-"""Of the bytes of pages, what is sent besides."""
+"""Protocol overhead as a fraction of the page data."""
 
 CORNERS = (
     ("likely", "likely"),
@@ -27,13 +27,15 @@ CORNERS = (
     ("likely", "least"),
     ("likely", "most"),
 )
-"""How much is written, and how fast the wire is."""
+"""The simulated combinations of write rate and network speed."""
 
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """What was seen of a guest. `packed_bytes_per_s`: how fast one thread compresses its pages;
-    `places`: where in its memory it writes.
+    """The measurements of a guest.
+
+    `packed_bytes_per_s` is the compression throughput of one thread on its pages. `places` gives
+    the positions of its writes in memory, as quantiles.
     """
 
     windows: tuple[Window, ...]
@@ -46,7 +48,7 @@ class Sample:
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """What one play comes to."""
+    """The totals of one simulated migration."""
 
     rounds: float
     wire_bytes: float
@@ -55,8 +57,9 @@ class Outcome:
 
 
 def predict(sample: Sample, way: WayAhead, name: str, policy: Policy, seen: Seen) -> Forecast:
-    """The likely course, and the least and the most of all corners. `seen` is what the policy may
-    know before the first round; `Refused` if it breaks.
+    """Return the likely outcome, with the minimum and maximum over all corner cases.
+
+    `seen` is the policy's input before the first round. Raises `Refused` if the policy fails.
     """
     curves = {which: Curve.of(sample.windows, sample.pages, which) for which in _WHICH}
     travel = seen.travel
@@ -90,7 +93,7 @@ def predict(sample: Sample, way: WayAhead, name: str, policy: Policy, seen: Seen
 
 
 def _passes_max(policy: Policy, seen: Seen) -> int:
-    """After how many passes its own rule ends it, whatever the guest does."""
+    """Return the maximum number of pre-copy rounds under `policy`, for any guest."""
     match policy:
         case Windows2008R2():
             return seen.rounds_max
@@ -101,11 +104,11 @@ def _passes_max(policy: Policy, seen: Seen) -> int:
 
 _WHICH = ("likely", "least", "most")
 _SLOW = {"likely": "likely", "least": "most", "most": "least"}
-"""A wire at its fastest goes with the least of all times."""
+"""Maps a bound on speed to the matching bound on durations: fastest goes with shortest."""
 
 
 def load_of(sample: Sample, travel: MigrationOptions, savings: Savings | None, fast: str) -> Load:
-    """What is to travel; least is saved where the wire is slowest."""
+    """Return the data to transfer. The slowest network is paired with the smallest savings."""
     packs, slow = travel.compress is not Compress.OFF, _SLOW[fast]
     packed = min(sample.packed_share, 1.0) if packs else 1.0
     kept, changed, page_s = 0.0, 1.0, 0.0
@@ -120,7 +123,7 @@ def load_of(sample: Sample, travel: MigrationOptions, savings: Savings | None, f
 
 
 def wire_speed(sample: Sample, way: WayAhead, travel: MigrationOptions, fast: str) -> float:
-    """Bytes on the wire a second: what the wire can, what it may, and what compressing can feed."""
+    """Return the wire throughput in bytes/s, limited by network, rate limit and compression."""
     speed = _of(way.wire_bytes_per_s, fast)
     if travel.rate_bytes_per_s:
         speed = min(speed, float(travel.rate_bytes_per_s))
@@ -144,7 +147,7 @@ def _outcome(played: Played, way: WayAhead, slow: str) -> Outcome:
 def _limit(
     load: Load, sample: Sample, way: WayAhead, passes_max: int, travel: MigrationOptions
 ) -> Outcome:
-    """What the stop rules alone allow: each pass sends every page, on the slowest wire."""
+    """Return the worst case under the stop rules: every round sends every page at minimum speed."""
     passes = passes_max + 1
     all_bytes = load.pages * PAGE_BYTES * load.later_share
     first = (load.pages - load.zero_pages) * PAGE_BYTES * load.share
@@ -160,6 +163,6 @@ def _limit(
 def _figure(name: str, found: Sequence[Outcome], limit: Outcome) -> Figure:
     values = [float(getattr(outcome, name)) for outcome in found]
     least, most = min(values), max(values)
-    if name == "wire_bytes":  # pages are sent in batches, each behind a header
+    if name == "wire_bytes":  # each batch of pages has a header
         most *= 1 + HEADERS
     return Figure(values[0], least, most, max(float(getattr(limit, name)), most))

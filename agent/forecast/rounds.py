@@ -1,12 +1,12 @@
-"""Plays the passes of pre-copy in numbers: what each would send and leave, until the policy stops.
+"""A numerical simulation of pre-copy rounds, run until the policy stops.
 
-A pass that begins with T' seconds of writes behind it sends u(T') pages. What is left after it
-depends on when a page that is sent stops counting as dirty:
+With u(t) as the working set curve, a round that follows T' seconds of writes sends u(T') pages.
+What is dirty after a round of T seconds depends on when dirty bits are cleared:
 
-* when the pass begins: u(T) pages are written in its T seconds, whatever was sent;
-* the same, but pages written again before their turn stay behind: of two neighbouring windows
-  u(T') + u(s) - u(T' + s) pages are written in both, so that many are left out at moment s;
-* when the page is sent: what is written after a page's own turn, by classes of pages.
+* At the start of the round: u(T) pages, regardless of what was sent.
+* The same, but deferring pages that are rewritten before they are sent: at time s these are the
+  u(T') + u(s) - u(T' + s) pages written in both adjacent windows.
+* When each page is sent: the pages written after that, computed per class of pages.
 """
 
 from collections.abc import Sequence
@@ -23,10 +23,10 @@ from protocol.migration_options import Marking
 from protocol.names import PAGE_BYTES
 
 STEADY = 4
-"""So many passes alike are a plateau."""
+"""This many similar rounds count as a steady state."""
 
 GAP_S = 0.001
-"""From the end of a pass to the beginning of the next the guest goes on writing."""
+"""The time between rounds, during which the guest keeps writing."""
 
 EVERYWHERE = tuple((place + 0.5) / 12 for place in range(12))
 _MOMENTS = np.array(EVERYWHERE)
@@ -35,11 +35,11 @@ _TURNS = 24
 
 @dataclass(frozen=True, slots=True)
 class Load:
-    """What is to travel: of `pages` there are `zero_pages`; the others shrink to `share`, after the
-    first pass to `later_share`. A page takes `page_s` at least.
+    """The memory to transfer: `pages`, including `zero_pages`.
 
-    `places`: where in the memory the guest writes, 0 to 1, so when in the first pass those pages
-    have their turn.
+    Non-zero pages shrink to `share` of their size in the first round and to `later_share`
+    afterwards. Each takes at least `page_s`. `places` gives the positions of the guest's writes in
+    memory from 0 to 1, and thus when the first round reaches them.
     """
 
     pages: int
@@ -53,7 +53,7 @@ class Load:
 
 @dataclass(frozen=True, slots=True)
 class Speed:
-    """How it travels: bytes on the wire a second, and what a pass costs besides."""
+    """The wire throughput, and the fixed overhead per round."""
 
     wire_bytes_per_s: float
     pass_s: float
@@ -61,9 +61,7 @@ class Speed:
 
 @dataclass(frozen=True, slots=True)
 class Played:
-    """The passes, the last one with the guest stopped; in post-copy (`pulls`) it is what follows
-    the guest.
-    """
+    """The simulated rounds. The last is the stop-and-copy round, or the post-copy phase."""
 
     rounds: tuple[RoundRecord, ...]
     reason: str
@@ -84,9 +82,7 @@ class Played:
 
 
 def play(load: Load, speed: Speed, curve: Curve, policy: Policy, seen: Seen) -> Played:
-    """All passes until the policy names a reason to stop, and the last one. `Refused` if the
-    policy breaks.
-    """
+    """Simulate rounds until the policy stops, then the final one. Raises `Refused` if it fails."""
     dirt = Dirt(load, curve)
     decision, before = ask(policy, seen), None
     while isinstance(decision, Another):
@@ -111,7 +107,7 @@ def _is_like(one: Another, other: Another) -> bool:
 
 
 def _is_steady(rounds: Sequence[RoundRecord]) -> bool:
-    """On its plateau one pass is like the other, and need not be worked out anew."""
+    """Return whether recent rounds are so alike that the last one can be reused."""
     if len(rounds) < STEADY:
         return False
     pages = [record.dirty_pages_at_end for record in rounds[-STEADY:]]
@@ -119,16 +115,14 @@ def _is_steady(rounds: Sequence[RoundRecord]) -> bool:
 
 
 class Dirt:
-    """Which pages count as dirty, in expectation. Time is the guest's: a throttled guest's passes
-    more slowly.
-    """
+    """The expected set of dirty pages. Times are guest time, which slows down under throttling."""
 
     def __init__(self, load: Load, curve: Curve) -> None:
         self._load = load
         self._curve = curve
-        self._window_s: float | None = None  # of the guest's time; None: every page is to be sent
+        self._window_s: float | None = None  # in guest time; None before the first round
         self._shares: Numbers = np.ones(len(curve.rates))
-        """Of each class the share that is dirty: only where marks go with the sending."""
+        """The dirty fraction of each class. Used only if dirty bits are cleared on send."""
 
     @property
     def pages(self) -> float:
@@ -139,14 +133,14 @@ class Dirt:
         return self._curve.pages_in(self._window_s)
 
     def wait(self, seconds: float, throttle: float) -> None:
-        """Time passes between two passes."""
+        """Advance the time between two rounds."""
         if self._window_s is not None:
             self._window_s += seconds * (1 - throttle)
         clean = np.exp(-self._curve.rates * seconds * (1 - throttle))
         self._shares = 1 - (1 - self._shares) * clean
 
     def travel(self, number: int, speed: Speed, asked: Another) -> RoundRecord:
-        """One pass while the guest runs."""
+        """Simulate one round with the guest running."""
         speed = _limited(speed, asked)
         pace = 1 - asked.throttle
         first = self._window_s is None
@@ -164,14 +158,14 @@ class Dirt:
         return self._record(*told, self.pages, left, asked.throttle)
 
     def rest(self, number: int, speed: Speed) -> RoundRecord:
-        """The last pass, which nobody writes into."""
+        """Simulate the final round, during which no pages are dirtied."""
         pages = self.pages
         seconds = speed.pass_s + pages * self._page_s(speed)
         return self._record(number, pages, 0, self._wire_bytes(pages), seconds, 0.0, 0.0, 0.0)
 
     @property
     def _share(self) -> float:
-        """Of a page's bytes what travels: what was sent once may need less the next time."""
+        """The fraction of each page that is sent. Re-sent pages may need less."""
         return self._load.share if self._window_s is None else self._load.later_share
 
     def _page_s(self, speed: Speed) -> float:
@@ -205,8 +199,9 @@ class Dirt:
     def _without_left(
         self, pages: float, pass_s: float, page_s: float, pace: float
     ) -> tuple[float, float]:
-        """How long the pass takes without what is left out, and how many pages that is. The longer
-        it takes the more is left out, so there is one answer between the extremes.
+        """Return the round's duration and the number of deferred pages.
+
+        A longer round defers more pages, so there is a single fixed point, found by bisection.
         """
         least, most = pass_s, pass_s + max(0.0, pages) * page_s
         seconds, left = most, 0.0
@@ -222,7 +217,7 @@ class Dirt:
         return seconds, left
 
     def _written_before_sent(self, seconds: float) -> float:
-        """Of the pages to be sent, how many are written again before their turn."""
+        """Return how many of the pages to send are rewritten before the round reaches them."""
         u, moments = self._curve.unique, seconds * _MOMENTS
         if self._window_s is None:
             return float(u(seconds * np.array(self._load.places)).mean())
@@ -230,7 +225,7 @@ class Dirt:
         return float(np.maximum(both, 0.0).mean())
 
     def _after(self, seconds: float) -> None:
-        """A pass of so many seconds of the guest's time is over."""
+        """Update the dirty set after a round that took `seconds` of guest time."""
         if self._window_s is None:
             after = np.outer(self._curve.rates * seconds, 1 - np.array(self._load.places))
             self._window_s, self._shares = seconds, -np.expm1(-after).mean(axis=1)

@@ -1,7 +1,6 @@
-"""What a guest writes is asked for: why it cannot be told now, and what follows from what was seen.
+"""Handles `SampleWrites`: checks that the guest can be sampled, and builds the forecast.
 
-The answer is worked out where the policies are, so that a forecast is played by the very objects
-that lead a migration.
+The agent computes the forecast because it has the policy objects that drive real migrations.
 """
 
 from dataclasses import replace
@@ -23,7 +22,7 @@ LONGEST_S_MAX = 30.0
 def told(
     order: messages.SampleWrites, vms: Vms, config: AgentConfig, is_migrating: bool
 ) -> Outcome:
-    """Watch the guest, or say why not."""
+    """Start sampling the guest, or reply with the reason why that is not possible."""
     if reason := _why_not(order, vms, config, is_migrating):
         return [SendToCoordinator(refused(order, reason))]
     return [SampleWrites(order, config.limits, config.policies)]
@@ -34,14 +33,17 @@ def _why_not(
 ) -> str:
     here = vms.vms.get(order.vm)
     if here is None or here.phase is not Phase.HERE or here.epoch != order.epoch:
-        return f"This node has no {order.vm} under epoch {order.epoch} that could be watched."
+        return f"{order.vm} is not on this node at epoch {order.epoch}."
     if is_migrating:
-        return f"{order.vm} is being migrated, which follows its writes itself: ask afterwards."
+        return f"{order.vm} is being migrated and cannot be sampled: try again afterwards."
     if here.holds is not Hold.NONE:
         words = ", ".join(str(hold.name).lower() for hold in here.holds)
-        return f"The guest of {order.vm} stands still ({words}): ask when it runs."
+        return f"The guest of {order.vm} is paused ({words}): try again when it is running."
     if not 0 < order.longest_s <= LONGEST_S_MAX:
-        return f"A window of {order.longest_s:g} s cannot be watched: up to {LONGEST_S_MAX:g} can."
+        return (
+            f"Invalid sampling window of {order.longest_s:g} s: it must be above 0 and at most "
+            f"{LONGEST_S_MAX:g} s."
+        )
     for name in order.policies:
         if reason := config.policies.why_not(name):
             return reason
@@ -53,9 +55,9 @@ def refused(order: messages.SampleWrites, reason: str) -> WritesForecast:
 
 
 def answer(action: SampleWrites, sample: Sample, cost_s: float) -> WritesForecast:
-    """What was seen, and each policy's migration. Takes a while: not for the event loop."""
+    """Build the reply with a forecast for each policy. CPU-heavy, so run it in a thread."""
     if not sample.windows:
-        reason = f"A migration of {action.order.vm} began before anything was seen."
+        reason = f"A migration of {action.order.vm} started before any sample was taken."
         return refused(action.order, reason)
     sample = replace(sample, windows=joined(sample.windows, action.order.known))
     return _answer(
@@ -71,7 +73,7 @@ def answer(action: SampleWrites, sample: Sample, cost_s: float) -> WritesForecas
 def foretold(
     order: messages.SampleWrites, sample: Sample, limits: Limits, policies: Shelf
 ) -> tuple[Forecast, ...]:
-    """A forecast by each of the policies; one that breaks, as a plug-in may, is left out."""
+    """Return a forecast for each requested policy, omitting any that fails, as a plug-in may."""
     seen = Seen(
         (),
         sample.pages,

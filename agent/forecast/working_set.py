@@ -1,8 +1,8 @@
-"""u(t): how many different pages a guest writes within t seconds, its writable working set.
+"""The writable working set u(t): the number of distinct pages that a guest writes in t seconds.
 
-Whatever a guest does at the same pace, u never falls, and grows ever slower. Between the windows
-that were seen it lies between the chord and the extended neighbouring chords; there it takes the
-shape that the classes of pages give it.
+For a stationary workload u is non-decreasing and concave. Between sampled windows it therefore lies
+between the chord and the extensions of the neighbouring chords. Within those bounds it follows the
+fitted page classes.
 """
 
 from collections.abc import Sequence
@@ -16,10 +16,10 @@ from agent.memory.quantiles import distinct
 from protocol.messages import Spread, Window
 
 CHANGED = 2.0
-"""A guest that writes so many times more or less than before does something else now."""
+"""If the write volume changes by more than this factor, earlier samples no longer apply."""
 
 UNSTEADY = 0.1
-"""It is not the same in every second: by so much what was seen once may be off."""
+"""The assumed relative error of a single sample, as write rates fluctuate."""
 
 FOREVER_S = 1e5
 _TABLE = 512
@@ -27,7 +27,7 @@ _TABLE = 512
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Curve:
-    """u as a fine table, and as classes of pages for what a table cannot say."""
+    """The curve u(t), as an interpolation table and as fitted page classes."""
 
     seconds: Numbers
     pages: Numbers
@@ -35,7 +35,7 @@ class Curve:
     sizes: Numbers
 
     def unique(self, seconds: Numbers | float) -> Numbers:
-        """Different pages written within so many seconds."""
+        """Return the number of distinct pages written within `seconds`."""
         return np.asarray(np.interp(seconds, self.seconds, self.pages))
 
     def pages_in(self, seconds: float) -> float:
@@ -43,10 +43,10 @@ class Curve:
 
     @classmethod
     def of(cls, windows: Sequence[Window], memory_pages: int, which: str = "likely") -> Self:
-        """The curve through what was seen, by its `likely`, `least` or `most` values.
+        """Fit a curve through the `likely`, `least` or `most` values of the windows.
 
-        Behind the longest window the least is that nothing new is written, the most that new pages
-        are written as fast as in its last stretch, and the likely what the classes say.
+        Beyond the longest window, `least` stays flat, `most` continues with the last slope, and
+        `likely` follows the fitted classes.
         """
         by_time = {window.seconds: getattr(window.pages, which) for window in windows}
         times = np.array(sorted(by_time))
@@ -75,8 +75,9 @@ class Curve:
 
 
 def joined(seen: Sequence[Window], known: Sequence[Window]) -> tuple[Window, ...]:
-    """What is seen now, and for longer windows what was known before: in proportion to what both
-    say of the longest that is seen. A guest that has changed its ways is not known any more.
+    """Extend the current windows with longer earlier ones, scaled to match at the longest current.
+
+    The earlier windows are ignored if the workload has changed.
     """
     if not seen or not known:
         return tuple(seen)
@@ -112,9 +113,7 @@ def _last_slope(times: Numbers, pages: Numbers) -> float:
 
 
 def _concave(times: Numbers, pages: Numbers) -> tuple[Numbers, Numbers]:
-    """The windows with what noise has bent straightened: neighbours whose slope grows become one
-    stretch.
-    """
+    """Remove noise by making the curve concave: merge adjacent segments whose slope increases."""
     widths, slopes = np.diff(times, prepend=0.0), np.maximum(_slopes(times, pages), 0.0)
     stretches: list[list[float]] = []
     for width, slope in zip(widths, slopes, strict=True):
@@ -133,8 +132,10 @@ def _of_classes(seconds: Numbers, rates: Numbers, sizes: Numbers) -> Numbers:
 def _between(
     times: Numbers, pages: Numbers, at: Numbers, rates: Numbers, sizes: Numbers
 ) -> tuple[Numbers, Numbers, Numbers]:
-    """The chord, below which it never is; the classes' shape, led through the windows; and what the
-    neighbouring chords allow at most.
+    """Return the lower bound, the estimate and the upper bound of u at the times `at`.
+
+    These are the chord, the class model adjusted to pass through the windows, and the limit set by
+    the neighbouring chords.
     """
     knots, values = np.concatenate(([0.0], times)), np.concatenate(([0.0], pages))
     slopes = _slopes(times, pages)
@@ -143,14 +144,14 @@ def _between(
     left, right = at - knots[part], knots[part + 1] - at
 
     def below(at_left: Numbers, at_right: Numbers) -> Numbers:
-        """Under the lines that leave both ends of each stretch with these slopes."""
+        """Return the minimum of the two lines through a segment's ends with these slopes."""
         lines = values[part] + at_left[part] * left, values[part + 1] - at_right[part + 1] * right
         return np.minimum(*lines)
 
     chord = values[part] + slopes[part] * left
     off = values - _of_classes(knots, rates, sizes)
     shaped = _of_classes(at, rates, sizes) + np.interp(at, knots, off)
-    # One tangent for both sides of a window: else the curve would grow faster again behind it.
+    # Use one tangent for both sides of a window, to keep the curve concave.
     tangents = np.clip(np.exp(-np.outer(knots, rates)) @ (rates * sizes), after, before)
     highest = np.maximum(chord, below(before, after))
     return chord, np.maximum(chord, np.minimum(shaped, below(tangents, tangents))), highest

@@ -1,4 +1,9 @@
-"""What runs in a VM: workloads whose whole state lies in the VM's own pages, and on its disk."""
+"""Guest workloads. A guest's whole state is in the VM's memory and disk, so it migrates with them.
+
+workloads.py defines the `Guest` interface, and factory.py picks the implementation. writers.py and
+distributions.py dirty memory, ledger.py and database.py use a disk, and service.py answers network
+clients.
+"""
 
 from agent.guests.factory import guest_of
 from agent.guests.pages import MAGIC, PAGE_WORDS, Marks, Pages, advanced, mixed

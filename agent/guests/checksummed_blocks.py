@@ -1,4 +1,4 @@
-"""Blocks on a disk that prove themselves: what they are, whose, under which epoch, and whole."""
+"""Self-verifying disk blocks, each with a type, owner, sequence number, epoch and checksum."""
 
 from dataclasses import dataclass
 
@@ -8,7 +8,7 @@ import xxhash
 from agent.guests.disk_queue import Bytes
 from agent.guests.pages import MASK, Pages, mixed
 
-# Words of a block; the last one is the sum of all before it.
+# Word offsets in a block. The last word is the checksum of all the others.
 _KIND, _OWNER, _SEQUENCE, _EPOCH, _LINK = range(5)
 _HEAD_WORDS = 5
 
@@ -18,7 +18,7 @@ RECORD = 0x6461_7461_6261_7365
 
 @dataclass(frozen=True, slots=True)
 class Block:
-    """The head of a whole block. `link`: the sum of the entry before, or the page's number."""
+    """The header of a valid block. `link` is the previous entry's checksum, or a page number."""
 
     owner: int
     sequence: int
@@ -28,7 +28,7 @@ class Block:
 
 
 def seal(block: Bytes, kind: int, owner: int, sequence: int, epoch: int, link: int) -> int:
-    """Write a block whose content follows from its head; returns its sum."""
+    """Fill `block` with a header and content derived from it, and return the checksum."""
     words: Pages = block.view(np.uint64)
     words[:_HEAD_WORDS] = np.array((kind, owner, sequence, epoch, link), np.uint64)
     words[_HEAD_WORDS:-1] = mixed((owner ^ sequence * 0x9E37) & MASK, len(words) - _HEAD_WORDS - 1)
@@ -38,7 +38,7 @@ def seal(block: Bytes, kind: int, owner: int, sequence: int, epoch: int, link: i
 
 
 def unsealed(block: Bytes, kind: int) -> Block | None:
-    """The head of a block of this kind; None if it is none, or not whole."""
+    """Return the header, or None if the block is of another kind or fails its checksum."""
     words: Pages = block.view(np.uint64)
     if int(words[_KIND]) != kind:
         return None

@@ -1,13 +1,12 @@
-"""The database: a guest that writes and reads pages of a table at random, through a log.
+"""The database guest: random reads and writes of table pages, with a write-ahead log.
 
-A write goes to the log first, and through to stable storage; then it is acknowledged; then the
-page goes to its place in the table. A place in the log is used again only when what it holds has
-been flushed to the table. So after a crash the log has every page that the table may have lost or
-torn. Reads are compared with what memory says was acknowledged: an old, torn or misplaced page
-ends the guest with a sentence.
+A write goes through to stable storage in the log, is acknowledged, and is then written to the
+table. A log slot is reused only after its content has been flushed to the table, so after a crash
+the log has every page that the table may have lost or torn. Reads are checked against the
+acknowledged version; a stale, torn or misplaced page stops the guest with an error.
 
-The disk: `LOG_BLOCKS` blocks of log, then the table. A block of either is the image of a page.
-Memory holds one word for each page: the sequence of its last acknowledged write.
+The disk holds `LOG_BLOCKS` log blocks followed by the table. Each block is a page image. Memory
+holds one word per page: the sequence number of its last acknowledged write.
 """
 
 import enum
@@ -31,7 +30,7 @@ from agent.guests.pages import MASK, advanced, mixed
 from protocol.workload import LOG_BLOCKS, WORKLOADS
 
 TORN = MASK
-"""Instead of a sequence: the page is not whole, and the log must have it."""
+"""Sentinel version of a torn page, which must be recovered from the log."""
 
 _TABLE_BYTES = 4 << 20
 _FLUSHED, _RANDOM = FIRST, LINK
@@ -44,7 +43,10 @@ class _Stage(enum.IntEnum):
 
 
 class Database(DiskGuest):
-    """Its registers: the next sequence, the last one that is flushed to the table, and chance."""
+    """The database guest.
+
+    Its registers hold the next and last flushed sequence and the RNG state.
+    """
 
     kind = WORKLOADS.index("database")
     name = "database"
@@ -52,7 +54,7 @@ class Database(DiskGuest):
 
     @property
     def table_pages(self) -> int:
-        """As many as memory and disk have room for, or as many as the set says."""
+        """The table size in pages: the working set, limited by disk and memory."""
         room = self._disk_bytes // self._block_bytes - LOG_BLOCKS
         wanted = max(1, (self._set_bytes or _TABLE_BYTES) // self._block_bytes)
         return min(room, len(self._own), wanted)
@@ -61,10 +63,10 @@ class Database(DiskGuest):
         super().boot(seed)
         self._set(_RANDOM, seed & MASK)
 
-    # ---- what the disk holds
+    # ---- recovery
 
     def _read(self) -> int:
-        """The table first: which version each page has."""
+        """Scan the table to learn the version of each page."""
         while True:
             page, taken = self._word(ASKED), self._word(TAKEN)
             while page < self.table_pages and self._queue.is_free(page % SLOTS):
@@ -89,7 +91,7 @@ class Database(DiskGuest):
         return block.sequence if (block.owner, block.link) == (self._word(OWNER), page) else TORN
 
     def _redo(self) -> int:
-        """One place of the log after the other, in slot 0: read it, and put a newer page right."""
+        """Replay the log one block at a time through slot 0, rewriting torn or outdated pages."""
         while (place := self._word(TAKEN)) < LOG_BLOCKS:
             if self._queue.is_free(0):
                 self._queue.ask(0, Deed.READ, place * self._block_bytes, self._block_bytes)
@@ -123,7 +125,7 @@ class Database(DiskGuest):
             table = self._own[: self.table_pages]
             torn = [page for page, version in enumerate(table.tolist()) if version == TORN]
             if torn:
-                raise DiskBroken(f"Page {torn[0]} of the database is torn, and not in the log.")
+                raise DiskBroken(f"Page {torn[0]} of the database is torn and not in the log.")
             newest = max(self._word(ACKED), int(table.max()))
             self._set(ACKED, newest)
             self._set(NEXT, newest + 1)
@@ -131,7 +133,7 @@ class Database(DiskGuest):
             self._go_to(Phase.RUNNING)
         return 0
 
-    # ---- the work
+    # ---- normal operation
 
     def _run(self, budget: int) -> int:
         for slot in range(SLOTS):
@@ -149,7 +151,7 @@ class Database(DiskGuest):
             self._set(_FLUSHED, self._word(NEXT) - 1)
         elif stage == _Stage.LOGGING:
             block = unsealed(self._data(slot), RECORD)
-            assert block is not None, "nobody but this guest writes its buffers"
+            assert block is not None, "only this guest writes its buffers"
             self._expect(page, block.sequence)
             self._set(ACKED, max(self._word(ACKED), block.sequence))
             self._set(STEPS, self.steps + 1)
@@ -160,14 +162,17 @@ class Database(DiskGuest):
             found = self._version(page, self._data(slot))
             if found != self._expected(page):
                 raise DiskBroken(
-                    f"Page {page} of the database has version {found}, and version "
+                    f"Page {page} of the database has version {found}, but version "
                     f"{self._expected(page)} was acknowledged."
                 )
             self._set(STEPS, self.steps + 1)
         self._queue.release(slot)
 
     def _begin(self, slot: int) -> bool:
-        """A read or a write of a page on which nothing else is under way; else nothing."""
+        """Start a random read or write, unless its page has I/O in flight.
+
+        Return True if started.
+        """
         chance, tags = int(mixed(self._word(_RANDOM), 1)[0]), self._queue.tags()
         page, writes = chance % self.table_pages, chance >> 63
         if any(tag and tag >> 2 == page for tag in tags):
@@ -188,7 +193,7 @@ class Database(DiskGuest):
         return True
 
     def _flush(self, slot: int, tags: list[int]) -> bool:
-        """The log is full: all of it must be in the table, and stable, before it goes on."""
+        """Checkpoint when the log is full: wait for all I/O, then flush the table."""
         if not tags:
             self._queue.ask(slot, Deed.FLUSH, 0, 0)
         return False

@@ -1,4 +1,4 @@
-"""What guests with a disk have in common: registers in page 0, a queue of requests, a life in
+"""The base class of guests with a disk: registers in page 0, a request queue and recovery
 phases.
 """
 
@@ -15,22 +15,20 @@ from protocol.errors import ClusterError
 from protocol.names import PAGE_BYTES, Workload
 from protocol.workload import block_bytes, check_workload_disks
 
-# Words of page 0.
+# Word offsets in page 0.
 MAGIC_WORD, KIND, STEPS, PHASE, OWNER, BLOCK, ASKED, TAKEN, NEXT, ACKED, LINK, FIRST = range(12)
 SCAN = 16
-"""From here on lies what the search for the end of the log has found so far."""
+"""Offset of the state of the scan for the end of the log."""
 
 
 class DiskBroken(ClusterError):
-    """What was acknowledged is not on the disk, or is not what was written; or there is no disk, or
-    no memory, to work with.
-    """
+    """Acknowledged data is missing or corrupt, or the guest's disk or memory is unsuitable."""
 
     definite = True
 
 
 class Phase(enum.IntEnum):
-    """READING finds out what the disk holds, SETTLING makes that stable, RUNNING is the work."""
+    """READING scans the disk, REDOING replays the log, SETTLING flushes, RUNNING does the work."""
 
     READING = 0
     REDOING = 1
@@ -39,15 +37,15 @@ class Phase(enum.IntEnum):
 
 
 class DiskGuest(abc.ABC):
-    """A guest keeps nothing between two steps but what is in its pages and on its disk.
+    """A guest that keeps no state between steps outside its memory and disk.
 
-    A step does what the phase is for, and says how many units of work that was.
+    Each step advances the current phase and returns the units of work done.
     """
 
     kind: ClassVar[int]
     name: ClassVar[str]
     set_is_memory: ClassVar[bool]
-    """Whether the workload's set bounds what it uses of its memory, or of its disk."""
+    """Whether the workload's working set limits its use of memory (True) or of disk (False)."""
 
     def __init__(
         self, workload: Workload, memory: Pages, disk_bytes: int, marks: Marks | None = None
@@ -99,8 +97,8 @@ class DiskGuest(abc.ABC):
     def _read(self) -> int: ...
 
     def _redo(self) -> int:
-        """Only of who goes to that phase."""
-        raise RegistersLost(f"The registers of the {self.name} say a phase that it does not have.")
+        """Replay the log. Overridden by guests that have this phase."""
+        raise RegistersLost(f"The registers of the {self.name} guest name an unsupported phase.")
 
     @abc.abstractmethod
     def _settle(self) -> int: ...
@@ -121,13 +119,13 @@ class DiskGuest(abc.ABC):
             self._marks[first : last + 1] = 1
 
     def _check_registers(self) -> None:
-        """They may have come over the network: nothing in them is believed unseen."""
+        """Validate the registers, which may have arrived over the network."""
         magic, kind, _, phase, _, block = self._registers[:6].tolist()
         if magic != MAGIC or kind != self.kind:
-            raise RegistersLost(f"Page 0 holds no registers of a {self.name} guest.")
+            raise RegistersLost(f"Page 0 does not contain the registers of a {self.name} guest.")
         if phase > Phase.RUNNING or block != self._block_bytes:
             raise RegistersLost(
-                f"The registers of the {self.name} say phase {phase} and blocks of {block} bytes."
+                f"Invalid registers of the {self.name} guest: phase {phase}, block size {block}."
             )
 
     def _word(self, word: int) -> int:

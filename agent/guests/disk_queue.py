@@ -1,13 +1,12 @@
-"""The disk of a VM as its guest sees it: requests in page 1, data in the pages behind it.
+"""The guest's disk request queue: descriptors in page 1, data buffers in the following pages.
 
-The queue is part of the VM's pages, and so moves with them. A guest fills a buffer and asks; the
-device, which is the worker's, hands the request over and later puts the answer here. Only the
-worker's process ever writes here, the data of reads included, so whatever finds the pages that a
-worker writes finds these as well.
+The queue is in guest memory and migrates with it. The guest fills a buffer and submits a request.
+The worker's disk device forwards it and later writes the completion here. Only the worker process
+writes these pages, even for reads, so dirty tracking covers them.
 
-A slot is FREE (the guest's), ASKED (the device's) or DONE (the guest's again). At the boundary at
-which a VM is moved no request has been handed over and not answered: what is ASKED then has not
-been begun, and the device at the other end begins it.
+A slot is FREE (owned by the guest), ASKED (by the device) or DONE (by the guest again). At
+switchover no request is in flight: an ASKED request has not been started, and the device on the
+target starts it.
 """
 
 import enum
@@ -27,7 +26,7 @@ QUEUE_PAGE = 1
 BUFFERS_PAGE = 2
 _BUFFER_PAGES = BUFFER_BYTES // PAGE_BYTES
 OWN_PAGE = BUFFERS_PAGE + SLOTS * _BUFFER_PAGES
-"""The first page that a guest with a disk has for itself."""
+"""The first page after the buffers, which a disk guest may use freely."""
 
 _STATE, _DEED, _OFFSET, _LENGTH, _TAG, _REFUSED = range(6)
 _SLOT_WORDS = 8
@@ -36,13 +35,13 @@ Bytes = npt.NDArray[np.uint8]
 
 
 class RequestRefused(ClusterError):
-    """A guest asked for what no disk can do: it is broken, not the disk."""
+    """The guest submitted an invalid request. This is a fault of the guest, not of the disk."""
 
     definite = True
 
 
 class SlotState(enum.IntEnum):
-    """Whose turn it is, and after what."""
+    """The state of a queue slot, which determines who owns it."""
 
     FREE = 0
     ASKED = 1
@@ -50,7 +49,7 @@ class SlotState(enum.IntEnum):
 
 
 class Deed(enum.IntEnum):
-    """What a disk can be asked for. WRITE_THROUGH is answered when it is on stable storage."""
+    """A disk operation. WRITE_THROUGH completes only once the data is on stable storage."""
 
     READ = 1
     WRITE = 2
@@ -60,7 +59,7 @@ class Deed(enum.IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """What a guest asked for."""
+    """A disk request submitted by the guest."""
 
     slot: int
     deed: Deed
@@ -70,7 +69,7 @@ class Request:
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """What became of it; `tag` is the guest's own word, as it was asked."""
+    """A completed request. `tag` is the value that the guest submitted with it."""
 
     slot: int
     deed: int
@@ -79,7 +78,7 @@ class Answer:
 
 
 class DiskQueue:
-    """Both sides of the queue, over a VM's pages."""
+    """The guest's and the device's side of the queue, backed by VM memory."""
 
     def __init__(self, memory: Pages, marks: Marks | None = None) -> None:
         self._words = memory[QUEUE_PAGE, : SLOTS * _SLOT_WORDS].reshape(SLOTS, _SLOT_WORDS)
@@ -99,35 +98,35 @@ class DiskQueue:
 
     @property
     def is_quiet(self) -> bool:
-        """Nothing is asked, and every answer has been taken."""
+        """Whether all slots are free."""
         return not self._words[:, _STATE].any()
 
     def buffer(self, slot: int) -> Bytes:
-        """Where the data of a request lies; whoever writes it says so by `ask` or `finish`."""
+        """Return a slot's data buffer. `submit` and `finish` mark it dirty."""
         buffer: Bytes = self._buffers[slot]
         return buffer
 
     def ask(self, slot: int, deed: Deed, offset: int, length_bytes: int, tag: int = 0) -> None:
-        assert self.is_free(slot), f"slot {slot} is taken"
-        assert length_bytes <= BUFFER_BYTES, f"{length_bytes} bytes are too many for a request"
+        assert self.is_free(slot), f"slot {slot} is in use"
+        assert length_bytes <= BUFFER_BYTES, f"a request of {length_bytes} bytes is too large"
         self._mark_buffer(slot, length_bytes)
         self._words[slot, _DEED:] = (deed, offset, length_bytes, tag, 0, 0, 0)
         self._words[slot, _STATE] = SlotState.ASKED
         self._mark_queue()
 
     def answer(self, slot: int) -> Answer | None:
-        """The answer that waits in a slot. A guest whose request made no sense goes no further."""
+        """Return the slot's completion, if any. Raises `RequestRefused` if it was invalid."""
         state, deed, offset, length_bytes, tag, refused = self._words[slot, :6].tolist()
         if state != SlotState.DONE:
             return None
         if refused:
             raise RequestRefused(
-                f"The disk refused request {deed} for {length_bytes} bytes at {offset}."
+                f"The disk refused operation {deed} for {length_bytes} bytes at offset {offset}."
             )
         return Answer(slot, deed, tag, length_bytes)
 
     def tags(self) -> list[int]:
-        """Of all slots that are not free."""
+        """Return the tags of all slots in use."""
         return [int(row[_TAG]) for row in self._words if row[_STATE] != SlotState.FREE]
 
     def release(self, slot: int) -> None:
@@ -137,7 +136,7 @@ class DiskQueue:
     # ---- the device's side
 
     def asked(self) -> Iterator[Request]:
-        """What has been asked for and not finished; nothing in it is believed unseen."""
+        """Yield the submitted, unfinished requests. Invalid ones are completed as refused."""
         for slot in np.flatnonzero(self._words[:, _STATE] == SlotState.ASKED).tolist():
             _, deed, offset, length_bytes = self._words[slot, :4].tolist()
             if deed in set(Deed) and length_bytes <= BUFFER_BYTES:
@@ -146,7 +145,7 @@ class DiskQueue:
                 self.finish(slot, refused=True)
 
     def finish(self, slot: int, *, data: Bytes | None = None, refused: bool = False) -> None:
-        """The data of a read first, then the word that it is there."""
+        """Complete a request. Read data is stored before the slot is marked DONE."""
         if data is not None:
             self._buffers[slot, : len(data)] = data
             self._mark_buffer(slot, len(data))

@@ -1,7 +1,8 @@
-"""Guests that write as programs do: some pages more than others, or now here and now there.
+"""Memory write patterns modelled on real programs, with skewed or phased access.
 
-Each is a rule for one step, as those in `writers` are: what is written follows from the registers
-alone, however the work is cut into steps. The constants are what the documents say of each.
+Like those in `writers`, each function performs one step. Its writes depend only on the registers,
+regardless of how the work is split into steps. The constants are documented for users with each
+workload.
 """
 
 import numpy as np
@@ -18,29 +19,29 @@ from agent.guests.registers import (
 )
 
 ZIPF_EXPONENT = 0.99
-"""How much less the page of each rank is written than the one before it: as 1 / rank ** this."""
+"""The page of rank k is written with a frequency proportional to 1 / k ** ZIPF_EXPONENT."""
 
 _HEAD = 64
-"""Ranks whose shares are added up; those of the others are close to an integral."""
+"""Number of ranks whose weights are summed exactly. The rest are approximated by an integral."""
 
 _SPREADING = 2_654_435_761
-"""A prime: multiplied by it, neighbours in rank are no neighbours in memory, and none is twice."""
+"""A prime multiplier that permutes ranks, so that adjacent ranks are scattered in memory."""
 
 COLD_ONE_IN = 201
-"""With 200 MB/s on the hot set 1 MB/s goes to all other pages."""
+"""With 200 MB/s on the hot set, 1 MB/s goes to the other pages."""
 
 YOUNG_SHARE, PROMOTED_SHARE, LIVE_SHARE = 8, 8, 4
-"""An eighth of a heap is young; an eighth of that survives; a quarter of the old is alive."""
+"""1/8 of the heap is the young generation, 1/8 of that survives, and 1/4 of the old one is live."""
 
 QUIET_SETS, QUIET_SHARE = 3, 16
-"""Before each flush so many writes as three sets have pages, all to a sixteenth of the set."""
+"""Before each flush, 3 times as many writes as the working set has pages go to 1/16 of it."""
 
 RECORD_WORDS = 8
 """A record is 64 bytes of its page."""
 
 
 def write_zipf(memory: Pages, registers: Pages, count: int) -> Written:
-    """The page of rank k is written as often as 1 / k ** 0.99 says."""
+    """Write pages with a Zipf distribution."""
     values = next_random(registers, count)
     pages = int(registers[SET_PAGES])
     shares = (values >> np.uint64(11)).astype(np.float64) * 2.0**-53
@@ -50,7 +51,7 @@ def write_zipf(memory: Pages, registers: Pages, count: int) -> Written:
 
 
 def zipf_ranks(shares: np.ndarray[tuple[int], np.dtype[np.float64]], pages: int) -> Numbers:
-    """The rank, from 0, at which the pages up to it have that share of all writes."""
+    """Map cumulative probabilities to zero-based ranks (the inverse CDF)."""
     head = np.cumsum(np.arange(1, min(_HEAD, pages) + 1, dtype=np.float64) ** -ZIPF_EXPONENT)
     power = 1 - ZIPF_EXPONENT
     begin, end = (_HEAD + 0.5) ** power, (max(pages, _HEAD) + 0.5) ** power
@@ -64,7 +65,7 @@ def zipf_ranks(shares: np.ndarray[tuple[int], np.dtype[np.float64]], pages: int)
 
 
 def write_hot_and_cold(memory: Pages, registers: Pages, count: int) -> Written:
-    """One write of 201 goes to the pages behind the set, and all the others to the set."""
+    """Send 1 write in 201 to the pages outside the working set, and the rest inside it."""
     values = next_random(registers, count)
     hot, others = int(registers[SET_PAGES]), len(memory) - 1 - int(registers[SET_PAGES])
     cold = (values >> np.uint64(40)) % np.uint64(COLD_ONE_IN) == 0
@@ -76,10 +77,10 @@ def write_hot_and_cold(memory: Pages, registers: Pages, count: int) -> Written:
 
 
 def write_collected(memory: Pages, registers: Pages, count: int) -> Written:
-    """A heap whose garbage is collected: what it uses grows in steps, falls, and grows again.
+    """Model a generational garbage collector, whose heap usage follows a sawtooth.
 
-    New objects fill the young pages one after the other; then the survivors go behind the old ones.
-    When those have filled the set, the live ones are put together at its beginning.
+    Allocation fills the young generation sequentially, then survivors are appended to the old one.
+    When that fills the working set, the live objects are compacted to its start.
     """
     pages = int(registers[SET_PAGES])
     young = max(1, pages // YOUNG_SHARE)
@@ -98,7 +99,7 @@ def write_collected(memory: Pages, registers: Pages, count: int) -> Written:
 
 
 def write_flushed(memory: Pages, registers: Pages, count: int) -> Written:
-    """Quiet on few pages, then all of the set in one go, again and again."""
+    """Alternate between writing a few pages and sweeping the whole working set."""
     values, pages = next_random(registers, count), int(registers[SET_PAGES])
     moments = next_moments(registers, count, (QUIET_SETS + 1) * pages)
     few = np.uint64(max(1, pages // QUIET_SHARE))
@@ -110,14 +111,12 @@ def write_flushed(memory: Pages, registers: Pages, count: int) -> Written:
 
 
 def write_records(memory: Pages, registers: Pages, count: int) -> Written:
-    """A page of the set at random, and of it always the same 64 bytes: words apart from each other,
-    all of whose bytes are new.
-    """
+    """Update the same 64 bytes, in 8 scattered words, of a random page of the working set."""
     values = next_random(registers, count)
     chosen: Numbers = (values % registers[SET_PAGES]).astype(np.intp) + 1
     apart = memory.shape[1] // RECORD_WORDS
     words = chosen[:, None] % apart + np.arange(RECORD_WORDS) * apart
-    fresh = values ^ values >> np.uint64(29)  # the lowest bits say which page it is
+    fresh = values ^ values >> np.uint64(29)  # the low bits are correlated with the page number
     stretched = fresh[:, None] * np.arange(1, 2 * RECORD_WORDS, 2, dtype=np.uint64)
     memory[chosen[:, None], words] = stretched
     return chosen

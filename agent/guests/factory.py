@@ -1,4 +1,4 @@
-"""Which guest a VM runs."""
+"""Selects the guest implementation for a workload."""
 
 from agent.guests.database import Database
 from agent.guests.ledger import Ledger
@@ -18,7 +18,7 @@ def guest_of(
     clients: Clients | None = None,
     processor: Processor | None = None,
 ) -> Guest:
-    """The guest that goes on in `memory`; `boot` it first if it is new there."""
+    """Create a guest that continues from the state in `memory`. Call `boot` on it for a new VM."""
     if clients is not None:
         return Service(workload, memory, clients, marks, processor)
     match workload.name:

@@ -1,7 +1,6 @@
-"""RESP, the protocol of Redis, as far as a service speaks it: bytes to a request, and a request to
-its answer.
+"""The subset of RESP, the Redis protocol, that the service guest supports.
 
-What `first_request` says of some bytes does not depend on how they came in pieces.
+The result of `parse_request` does not depend on how the input was fragmented.
 """
 
 import re
@@ -23,12 +22,12 @@ _WORDS = {
     b"COMMAND": range(1, REQUEST_BYTES_MAX),
     b"INFO": range(1, REQUEST_BYTES_MAX),
 }
-"""How many words each command has, its own among them."""
+"""Allowed argument counts per command, including the command name."""
 
 
 @dataclass(frozen=True, slots=True)
 class KeyRequest:
-    """The first `length` bytes. `mistake`: why they are no request, and the last that is heard."""
+    """A request of `length` bytes. If `error` is set, it is malformed and ends the connection."""
 
     length: int
     words: tuple[bytes, ...] = ()
@@ -63,23 +62,23 @@ class KeyRequest:
                 return b":%d\r\n" % sum(known.keys.delete(word) for word in words)
             case b"INFO":
                 return _text(b"# Stats\r\ntotal_commands_processed:%d\r\n" % known.answered)
-        return b"*0\r\n"  # COMMAND: there is nothing to tell of them
+        return b"*0\r\n"  # COMMAND: an empty command list
 
 
 def first_request(data: bytes) -> KeyRequest | None:
-    """None: more has to come."""
+    """Parse the first request in `data`. Return None if it is incomplete."""
     try:
         found = _parsed(data[:REQUEST_BYTES_MAX])
     except ValueError as error:
         return KeyRequest(len(data), mistake=str(error))
     if found is None and len(data) >= REQUEST_BYTES_MAX:
-        return KeyRequest(len(data), mistake=f"more than {REQUEST_BYTES_MAX} bytes in a request")
+        return KeyRequest(len(data), mistake=f"request exceeds {REQUEST_BYTES_MAX} bytes")
     return found
 
 
 def _parsed(data: bytes) -> KeyRequest | None:
-    """ValueError says what is wrong."""
-    if not data.startswith(b"*"):  # as people type it
+    """Parse one request, or return None if it is incomplete. Raises ValueError if malformed."""
+    if not data.startswith(b"*"):  # inline command
         line, end, _ = data.partition(b"\n")
         return KeyRequest(len(line) + 1, tuple(line.split())) if end else None
     if (head := _number(data, 0)) is None:
@@ -88,28 +87,28 @@ def _parsed(data: bytes) -> KeyRequest | None:
     words: list[bytes] = []
     while len(words) < count:
         if at < len(data) and data[at] != ord("$"):
-            raise ValueError("expected '$' before a word")
+            raise ValueError("expected '$' before an argument")
         if (head := _number(data, at)) is None:
             return None
         length, at = head
         if length < 0:
-            raise ValueError("a word has no length")
+            raise ValueError("negative bulk length")
         if len(data) < at + length + 2:
             return None
         if data[at + length : at + length + 2] != b"\r\n":
-            raise ValueError("a word is longer than it says")
+            raise ValueError("bulk string is longer than its declared length")
         words.append(data[at : at + length])
         at += length + 2
     return KeyRequest(at, tuple(words))
 
 
 def _number(data: bytes, at: int) -> tuple[int, int] | None:
-    """What the line there says behind its first byte, and where the next line begins."""
+    """Parse the number after the type byte at `at`. Return it and the offset of the next line."""
     end = data.find(b"\r\n", at)
     if end < 0:
         return None
     if not _NUMBER.fullmatch(data, at + 1, end):
-        raise ValueError("a length is no number")
+        raise ValueError("invalid length")
     return int(data[at + 1 : end]), end + 2
 
 
@@ -130,6 +129,4 @@ def _error(message: str) -> bytes:
     return f"-{message}\r\n".encode()
 
 
-_NO_ROOM = _error(
-    "OOM the pages of this VM have no room for that: delete keys, or take a larger VM"
-)
+_NO_ROOM = _error("OOM not enough VM memory for this key: delete keys or use a larger VM")

@@ -1,10 +1,10 @@
-"""Keys and their values in the pages of a VM, so that they are wherever the VM is.
+"""A key-value store in guest memory, which migrates with the VM.
 
-Each key has two pages in which it may lie, and is put into the emptier one: so pages fill evenly,
-and whatever is asked or changed concerns two pages.
+Each key hashes to two pages and is stored in the emptier one (two-choice hashing). Pages fill
+evenly, and every operation touches at most two of them.
 
-A page begins with how many of its bytes are taken, these among them; then come entries: the length
-of the key, that of the value, the key, the value.
+A page starts with its used length in bytes, including this header. Each entry that follows has a
+key length, a value length, the key and the value.
 """
 
 import struct
@@ -20,7 +20,10 @@ _FIRST = 8
 
 
 class Keys:
-    """At most about as many bytes as `pages` have. `marks`: one for each of them."""
+    """A hash table that holds about as many bytes as `pages`.
+
+    `marks` has one dirty flag per page.
+    """
 
     def __init__(self, pages: Pages, marks: Marks | None = None) -> None:
         self._taken, self._bytes = pages[:, 0], pages.view(np.uint8)
@@ -37,7 +40,7 @@ class Keys:
         return None
 
     def set(self, key: bytes, value: bytes) -> bool:
-        """False if there is no room: then everything is as it was."""
+        """Store a value. Return False, with nothing changed, if there is no room."""
         entry = _LENGTHS.pack(len(key), len(value)) + key + value
         before = {number: self._entries(number) for number in self._pages_of(key)}
         after = {number: _without(entries, key) for number, entries in before.items()}
@@ -49,14 +52,14 @@ class Keys:
         return True
 
     def delete(self, key: bytes) -> bool:
-        """Whether there was one."""
+        """Delete a key, and return whether it existed."""
         before = {number: self._entries(number) for number in self._pages_of(key)}
         after = {number: _without(entries, key) for number, entries in before.items()}
         self._write(before, after)
         return before != after
 
     def _pages_of(self, key: bytes) -> tuple[int, ...]:
-        """Nobody who chooses keys chooses their pages."""
+        """Return the key's two pages. A cryptographic hash makes collisions hard to construct."""
         one, other = struct.unpack("<QQ", blake2b(key, digest_size=16).digest())
         return one % len(self._taken), other % len(self._taken)
 
@@ -74,8 +77,8 @@ class Keys:
 
 
 def _found(entries: bytes, key: bytes) -> tuple[int, int] | None:
-    """Where the entry of that key begins and ends."""
-    if key not in entries:  # most pages are done with here
+    """Return the start and end offsets of the key's entry, or None."""
+    if key not in entries:  # fast path for most pages
         return None
     at = 0
     while at + _LENGTHS.size <= len(entries):

@@ -1,9 +1,9 @@
-"""The ledger: a guest that appends the same entries to its disk and to its memory, in lockstep.
+"""The ledger guest: appends the same hash-chained entries to its disk and to its memory.
 
-An entry is acknowledged when the disk has answered that it is on stable storage, and every entry
-before it is, too. Only then it is counted and copied into memory. After a failover the guest boots
-from its disk: it finds the end, verifies every link on the way, and goes on behind it. So the
-number of the last acknowledged entry, which `steps` shows, never goes back in any history.
+An entry is acknowledged once it and all earlier entries are on stable storage. Only then is it
+counted and copied to memory. After a failover the guest boots from its disk, verifies the chain up
+to its end, and continues from there. So `steps`, the last acknowledged entry, must never decrease
+in any history.
 """
 
 import numpy as np
@@ -31,8 +31,10 @@ from protocol.workload import WORKLOADS, block_bytes
 
 
 class Ledger(DiskGuest):
-    """Its registers: the next entry and the link that it will have, the last acknowledged one, and
-    the first of this boot.
+    """The ledger guest.
+
+    Its registers hold the next entry and its link, the last acknowledged entry, and the first entry
+    of this boot.
     """
 
     kind = WORKLOADS.index("ledger")
@@ -43,10 +45,10 @@ class Ledger(DiskGuest):
     def places(self) -> int:
         return self._disk_bytes // self._block_bytes
 
-    # ---- finding the end
+    # ---- recovery
 
     def _read(self) -> int:
-        """Chunks are read ahead in all slots, and looked at in turn."""
+        """Scan the log for its end, reading chunks ahead in all slots and parsing them in order."""
         walk = Walk(self._registers[SCAN : SCAN + WALK_WORDS], self.places)
         per_chunk = BUFFER_BYTES // self._block_bytes
         while not walk.is_over:
@@ -79,19 +81,19 @@ class Ledger(DiskGuest):
         self._set(ASKED, chunk)
 
     def _mine(self, entry: Bytes) -> Block | None:
-        """An entry of this VM; what another life of the disk left is none."""
+        """Parse an entry, ignoring any that a previous owner of the disk left behind."""
         block = unsealed(entry, ENTRY)
         return block if block is not None and block.owner == self._word(OWNER) else None
 
     def _is_quiet(self) -> bool:
-        """What was read ahead in vain has been answered as well."""
+        """Release completed read-ahead requests, and return whether none is outstanding."""
         for slot in range(SLOTS):
             if self._queue.answer(slot) is not None:
                 self._queue.release(slot)
         return self._queue.is_quiet
 
     def _settle(self) -> int:
-        """What was found may have been written, but not to stable storage: it counts from now."""
+        """Flush the recovered entries, which may not be durable yet, before counting them."""
         if self._queue.answer(0) is not None:
             self._queue.release(0)
             self._set(STEPS, self._word(ACKED))
@@ -100,7 +102,7 @@ class Ledger(DiskGuest):
             self._queue.ask(0, Deed.FLUSH, 0, 0)
         return 0
 
-    # ---- the work
+    # ---- normal operation
 
     def _run(self, budget: int) -> int:
         self._acknowledge()
@@ -120,7 +122,7 @@ class Ledger(DiskGuest):
         self._set(NEXT, sequence + 1)
 
     def _acknowledge(self) -> None:
-        """In order: an answer that came early waits for those before it."""
+        """Acknowledge completed entries in sequence order."""
         while True:
             sequence = self._word(ACKED) + 1
             slot = sequence % WINDOW
@@ -140,13 +142,13 @@ class Ledger(DiskGuest):
 
 
 def recorded(memory: Pages, workload: Workload) -> list[Block]:
-    """The acknowledged entries that a ledger's memory holds, oldest first.
+    """Return the acknowledged entries in a ledger's memory, oldest first.
 
-    AssertionError names the first that is missing, torn or not linked to the one before it.
+    Raises AssertionError for the first one that is missing, torn or not linked to its predecessor.
     """
     registers, size = memory[0], block_bytes(workload)
-    assert int(registers[MAGIC_WORD]) == MAGIC, "page 0 holds no registers of a guest"
-    assert int(registers[KIND]) == Ledger.kind, "page 0 holds no registers of a ledger"
+    assert int(registers[MAGIC_WORD]) == MAGIC, "page 0 does not contain guest registers"
+    assert int(registers[KIND]) == Ledger.kind, "page 0 does not contain ledger registers"
     own = memory[OWN_PAGE:]
     if workload.set_bytes:
         own = own[: max(1, workload.set_bytes // PAGE_BYTES)]
@@ -158,8 +160,8 @@ def recorded(memory: Pages, workload: Workload) -> list[Block]:
         place = (sequence - 1) % kept
         block = unsealed(flat[place * size : (place + 1) * size], ENTRY)
         assert block is not None, f"entry {sequence} is torn or missing in memory"
-        assert block.sequence == sequence, f"entry {block.sequence} lies where {sequence} should"
+        assert block.sequence == sequence, f"expected entry {sequence}, found {block.sequence}"
         linked = not blocks or block.link == blocks[-1].sum
-        assert linked, f"entry {sequence} is not linked to the one before it"
+        assert linked, f"entry {sequence} is not linked to its predecessor"
         blocks.append(block)
     return blocks

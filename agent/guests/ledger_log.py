@@ -1,10 +1,9 @@
-"""Where a ledger on a disk ends: found by one walk over all places, whatever a crash has left.
+"""Finds the end of the ledger's on-disk log after a crash, in a single scan.
 
-Entry n (from 1) lies in place (n - 1) modulo the number of places, so when the disk is full the log
-begins over its oldest entries. At most `WINDOW` entries are under way at a time, and one is
-acknowledged only with all before it. So a crash leaves one run of entries, each linked to the one
-before by its sum: all that were acknowledged and are not yet written over. Behind its end lie at
-most `WINDOW` places with anything: entries that landed out of turn, torn ones, old ones.
+The log is circular: entry n (from 1) is at position (n - 1) modulo the capacity. At most `WINDOW`
+entries are in flight, and they are acknowledged in order. A crash therefore leaves one run of
+entries chained by checksum, containing every acknowledged entry that has not been overwritten. At
+most `WINDOW` positions after its end hold out-of-order, torn or old entries.
 """
 
 import numpy as np
@@ -13,10 +12,11 @@ from agent.guests.checksummed_blocks import Block
 from agent.guests.disk_guest import DiskBroken
 from agent.guests.disk_queue import SLOTS
 from agent.guests.pages import Pages
+from protocol.units import plural
 
 WINDOW = SLOTS
 
-# The walk's words: the run at the first place, the present run, the longest run.
+# Word offsets of the scan state: the run at position 0, the current run and the longest run.
 _PLACE, _VALID, _LAST_VALID = range(3)
 _HEAD_FROM, _HEAD_LINK, _HEAD_TO, _HEAD_SUM, _HEAD_COUNT = range(3, 8)
 _RUN_PLACE, _RUN_FROM, _RUN_LINK, _RUN_TO, _RUN_SUM, _RUN_COUNT = range(8, 14)
@@ -25,7 +25,7 @@ WALK_WORDS = 17
 
 
 class Walk:
-    """The walk, which keeps all that it knows in `words`: it can be stopped after any place."""
+    """A resumable log scan that keeps all its state in `words`."""
 
     def __init__(self, words: Pages, places: int) -> None:
         self._words = words
@@ -33,11 +33,11 @@ class Walk:
 
     @property
     def place(self) -> int:
-        """The next place to look at."""
+        """The next position to examine."""
         return self._get(_PLACE)
 
     def take(self, entry: Block | None) -> None:
-        """The entry at the next place; None where there is none, or one of another place."""
+        """Process the entry at the next position. None or a misplaced entry counts as a gap."""
         place = self.place
         if entry is not None and (entry.sequence - 1) % self._places != place:
             entry = None
@@ -58,13 +58,16 @@ class Walk:
 
     @property
     def is_over(self) -> bool:
-        """All places were looked at, or so many empty ones that it never went around."""
+        """Whether all positions were scanned, or a long gap shows that the log never wrapped."""
         place = self.place
         empty = place - (self._get(_LAST_VALID) + 1 if self._get(_VALID) else 0)
         return place >= self._places or empty > max(1024, 2 * WINDOW)
 
     def end(self) -> tuple[int, int]:
-        """The last entry's sequence and sum; 0, 0 if there is none. DiskBroken: some are lost."""
+        """Return the last entry's sequence number and checksum, or (0, 0) if the log is empty.
+
+        Raises DiskCorrupt if acknowledged entries are lost.
+        """
         if self._get(_RUN_COUNT) and self._get(_HEAD_COUNT) and self._closes_the_circle():
             count = self._get(_RUN_COUNT) + self._get(_HEAD_COUNT)
             self._offer(self._get(_HEAD_TO), self._get(_HEAD_SUM), count)
@@ -76,16 +79,18 @@ class Walk:
         if self._get(_HEAD_COUNT) and self._get(_HEAD_FROM) == 1:
             if last >= self._get(_HEAD_COUNT) + WINDOW:
                 raise DiskBroken(
-                    f"The ledger breaks after entry {self._get(_HEAD_TO)}, and goes on at place "
-                    f"{last}: what was acknowledged between is lost."
+                    f"The ledger has a gap after entry {self._get(_HEAD_TO)} and continues at "
+                    f"position {last}: acknowledged entries are lost."
                 )
             return self._get(_HEAD_TO), self._get(_HEAD_SUM)
         if valid and last >= WINDOW:
-            raise DiskBroken(f"The ledger has {valid} entries, but they make no unbroken run.")
+            raise DiskBroken(
+                f"The ledger has no unbroken chain in its {plural(valid, 'entry', 'entries')}."
+            )
         return 0, 0
 
     def _closes_the_circle(self) -> bool:
-        """The run at the last place goes on at the first."""
+        """Return whether the run at the last position continues at position 0."""
         return (
             self._get(_RUN_PLACE) > 0
             and self._get(_HEAD_FROM) == self._get(_RUN_TO) + 1

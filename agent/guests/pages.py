@@ -1,4 +1,4 @@
-"""A VM's memory as its guests see it: pages of words, and values that follow from a seed."""
+"""Guest memory as an array of 64-bit words, and a seeded random number generator."""
 
 import numpy as np
 import numpy.typing as npt
@@ -6,21 +6,23 @@ import numpy.typing as npt
 from protocol.names import PAGE_BYTES
 
 Pages = npt.NDArray[np.uint64]
-"""A VM's memory as (pages, 512) words of 8 bytes."""
+"""A VM's memory, with shape (pages, 512)."""
 
 Marks = npt.NDArray[np.uint8]
-"""One byte a page, set by a guest after it wrote the page, where the kernel does not track."""
+"""One dirty flag per page, which the guest sets after a write if the kernel does not track
+writes.
+"""
 
 PAGE_WORDS = PAGE_BYTES // 8
 MAGIC = 0x6876_6C61_6267_7374
-"""The first word of the registers of any guest."""
+"""The first word of every guest's registers."""
 
 MASK = 2**64 - 1
 _GAMMA = 0x9E37_79B9_7F4A_7C15
 
 
 def mixed(state: int, count: int) -> Pages:
-    """The next `count` values of splitmix64 after `state`, as words."""
+    """Return the next `count` values of splitmix64 after `state`."""
     z = np.arange(1, count + 1, dtype=np.uint64)
     z *= np.uint64(_GAMMA)
     z += np.uint64(state)
@@ -33,5 +35,5 @@ def mixed(state: int, count: int) -> Pages:
 
 
 def advanced(state: int, count: int) -> int:
-    """The state after `count` values of `mixed`."""
+    """Return the splitmix64 state after `count` more values."""
     return (state + count * _GAMMA) & MASK

@@ -1,4 +1,4 @@
-"""The registers of a guest that writes memory, in its page 0, and how they choose what is next."""
+"""The registers in page 0 of a memory-writing guest, and helpers that pick its next writes."""
 
 from collections.abc import Callable
 
@@ -7,14 +7,14 @@ import numpy.typing as npt
 
 from agent.guests.pages import PAGE_WORDS, Pages, advanced, mixed
 
-# Words of page 0; the first is the magic.
+# Word offsets in page 0. Word 0 is the magic number.
 KIND, STEPS, POSITION, ROUND, RANDOM, SET_PAGES = range(1, 7)
 LAST = PAGE_WORDS - 1
 
 Numbers = npt.NDArray[np.intp]
 Written = Numbers | slice
 Write = Callable[[Pages, Pages, int], Written]
-"""Write at most `count` pages as the registers say, move the registers on, and name the pages."""
+"""A write pattern: write at most `count` pages, advance the registers and return those pages."""
 
 
 def next_random(registers: Pages, count: int) -> Pages:
@@ -24,7 +24,7 @@ def next_random(registers: Pages, count: int) -> Pages:
 
 
 def next_in_turn(registers: Pages, count: int) -> slice:
-    """The next pages of the set, at most up to its end; there a new round begins."""
+    """Return the next consecutive pages of the working set. Reaching its end starts a new round."""
     position, pages = int(registers[POSITION]), int(registers[SET_PAGES])
     end = min(position + count, pages)
     registers[POSITION] = end % pages
@@ -34,11 +34,11 @@ def next_in_turn(registers: Pages, count: int) -> slice:
 
 
 def next_moments(registers: Pages, count: int, cycle: int) -> Numbers:
-    """Where in its cycle a guest is with each of its next writes; it has no other clock."""
+    """Return the positions of the next `count` writes in a cycle, using the step count as clock."""
     steps = int(registers[STEPS]) % cycle
     return np.arange(steps, steps + count, dtype=np.intp) % cycle
 
 
 def scatter(memory: Pages, pages: Numbers, values: Pages) -> None:
-    """Each value into a word of its page that follows from the value."""
+    """Write each value to its page, at a word offset derived from the value."""
     memory[pages, (values >> np.uint64(55)).astype(np.intp)] = values

@@ -1,4 +1,4 @@
-"""Requests of a guest's clients, whatever these speak, and what it knows when it answers one."""
+"""The protocol-independent interface of client requests to the service guest."""
 
 import zlib
 from dataclasses import dataclass
@@ -8,13 +8,14 @@ from agent.guests.keys import Keys
 from protocol.processors import Processor
 
 REQUEST_BYTES_MAX = 2048
-"""The longest request. So much room every client has in the pages for one that is unfinished."""
+"""Maximum request size. Each client has a buffer of this size in guest memory for a partial one."""
 
 
 @dataclass(frozen=True, slots=True)
 class Heard:
-    """All that was heard of a client since it came: requests, bytes, and the CRC-32 of these. What
-    is lost, comes twice or comes out of turn shows in each that follows.
+    """Running totals for one connection: requests, bytes and the CRC-32 of those bytes.
+
+    Lost, duplicated or reordered bytes change all later totals.
     """
 
     requests: int = 0
@@ -27,8 +28,10 @@ class Heard:
 
 @dataclass(frozen=True, slots=True)
 class Known:
-    """`heard`: of this client, with what is answered now. `answered`: requests of all clients.
-    `processor`: what the guest was given of one.
+    """The state available for answering a request.
+
+    `received` covers this connection, including the current request. `answered` counts the requests
+    of all clients. `processor` is the one exposed to the guest.
     """
 
     heard: Heard
@@ -39,7 +42,7 @@ class Known:
 
 
 class Request(Protocol):
-    """The first `length` bytes of what a client said. If it `is_last`, the guest hangs up then."""
+    """A parsed request of `length` bytes. If `is_last`, the guest closes after responding."""
 
     @property
     def length(self) -> int: ...

@@ -1,14 +1,12 @@
-"""The service: a guest that answers clients, and proves that it has heard every byte once.
+"""The service guest: a network server whose replies prove that it got every byte exactly once.
 
-At the port of the echo protocol clients say lines. To each the answer is a line of three numbers:
-how many lines, how many bytes and which CRC-32 of all these bytes the guest has heard of this
-client since it came. So a byte that is lost, comes twice or comes out of turn shows in every answer
-that follows. At the port of HTTP clients are told the same of their requests, at that of Redis they
-have keys in the guest's pages. A datagram is sent back behind its number.
+On the echo port it answers each line with the number of lines, the number of bytes and the CRC-32
+of everything received on that connection, so any lost, duplicated or reordered byte shows in all
+later replies. The HTTP port reports the same totals for requests. The Redis port serves keys stored
+in guest memory. A UDP datagram is echoed with its sequence number in front.
 
-Page 0 has the registers. Then come the sessions, four words each, which are zero where there is no
-client; the requests that are unfinished; the connections, as they were when the adapter was last
-pulled out; and the keys.
+Memory layout: the registers in page 0; the sessions (four words each, zero if unused); partial
+requests; the connections as saved at the last pause; and the keys.
 """
 
 import re
@@ -44,29 +42,32 @@ Peer = tuple[str, int]
 
 
 class Clients(Protocol):
-    """Whom the guest answers. A place is one client's until the guest leaves it."""
+    """The guest's interface to its network adapter. Each client has a slot until it is closed."""
 
     def asking(self) -> Iterable[int]: ...
 
     def port(self, place: int) -> int:
-        """To which of `PORTS` the client came."""
+        """Return which of `PORTS` the client connected to."""
 
     def hear(self, place: int, most: int) -> bytes | None:
-        """None: nothing now; no bytes: the client has gone."""
+        """Read from a client.
+
+        Return None if no data is available, and b"" if it has disconnected.
+        """
 
     def say(self, place: int, data: bytes) -> bool:
-        """Whether all of it was taken."""
+        """Send to a client, and return whether all data was accepted."""
 
     def leave(self, place: int) -> None: ...
 
     def datagram(self) -> tuple[bytes, Peer] | None:
-        """The next that came to the port of the echo protocol, and from whom."""
+        """Return the next datagram on the echo port and its sender, or None."""
 
     def send_back(self, data: bytes, peer: Peer) -> None: ...
 
 
 class Service:
-    """Answers whoever is on the VM's adapter; a unit of its work is a request."""
+    """Serves the clients of the VM's adapter. One unit of work is one request."""
 
     kind = WORKLOADS.index("service")
 
@@ -94,7 +95,7 @@ class Service:
 
     @property
     def steps(self) -> int:
-        """How many requests it has answered since it was booted, wherever it ran."""
+        """Requests answered since boot, on all nodes."""
         return int(self._registers[STEPS])
 
     def boot(self, seed: int) -> None:
@@ -107,7 +108,7 @@ class Service:
 
     def step(self, budget: int) -> int:
         if self._registers[0] != MAGIC or self._registers[KIND] != self.kind:
-            raise RegistersLost("Page 0 holds no registers of a service guest.")
+            raise RegistersLost("Page 0 does not contain the registers of a service guest.")
         done = self._send_back((budget + 1) // 2)
         for place in self._clients.asking():
             heard = self._clients.hear(place, HEARD_BYTES_MAX)
@@ -125,7 +126,7 @@ class Service:
         return done
 
     def _answers(self, place: int, heard: bytes) -> tuple[list[bytes], bool]:
-        """To all requests that are whole now, and whether the client is to be left then."""
+        """Return the responses to all complete requests, and whether to close the connection."""
         port, session = self._clients.port(place), self._sessions[place]
         if port == ECHO_PORT:
             return self._echoes(session, heard), False
@@ -159,13 +160,13 @@ class Service:
         return answers
 
     def _send_back(self, most: int) -> int:
-        """So many datagrams at most."""
+        """Echo at most `limit` datagrams, and return how many were read."""
         done = 0
         while done < most and (came := self._clients.datagram()) is not None:
             data, peer = came
             done += 1
             self._registers[_DATAGRAMS] += np.uint64(1)
-            if peer[1] != ECHO_PORT:  # two that send back would never come to an end
+            if peer[1] != ECHO_PORT:  # two echo servers would loop forever
                 self._clients.send_back(b"%d " % self._registers[_DATAGRAMS] + data, peer)
         if done:
             self._registers[STEPS] += np.uint64(done)
@@ -178,7 +179,7 @@ class Service:
 
 
 class ConnectionPages:
-    """Where the connections lie while the guest stands still: their length, then their bytes."""
+    """The memory region for the connections of a paused guest: a length word, then the data."""
 
     def __init__(self, memory: Pages, marks: Marks | None = None) -> None:
         pages = memory[CONNECTIONS_PAGE : _keys_page(memory)].reshape(-1)
@@ -198,5 +199,8 @@ class ConnectionPages:
 
 
 def _keys_page(memory: Pages) -> int:
-    """From here on there are keys: half of what is left is theirs, half that of connections."""
+    """Return the first page of the keys.
+
+    They share the remaining pages equally with connections.
+    """
     return (CONNECTIONS_PAGE + len(memory) + 1) // 2

@@ -1,7 +1,7 @@
-"""HTTP/1.1 as a service speaks it: bytes to a request, and a request to its answer.
+"""The subset of HTTP/1.1 that the service guest supports.
 
-One page tells what the guest has heard of this client, another which processor it has. What
-`first_request` says of some bytes does not depend on how they came in pieces.
+`/` reports the connection's running totals, and `/processor` the guest's processor. The result of
+`parse_request` does not depend on how the input was fragmented.
 """
 
 import json
@@ -44,9 +44,7 @@ _PAGES = {b"/": _heard, b"/processor": _processor}
 
 @dataclass(frozen=True, slots=True)
 class WebRequest:
-    """The first `length` bytes, and with which status they are answered. `is_last`: the connection
-    ends with the answer.
-    """
+    """A request of `length` bytes and its response status. `is_last` closes the connection."""
 
     length: int
     status: int
@@ -71,7 +69,10 @@ class WebRequest:
 
 
 def first_request(data: bytes) -> WebRequest | None:
-    """None: more has to come. What is no HTTP, or too long, is the last request of its client."""
+    """Parse the first request in `data`. Return None if it is incomplete.
+
+    A malformed or oversized request gets an error status and closes the connection.
+    """
     end = data.find(b"\r\n\r\n", 0, REQUEST_BYTES_MAX)
     if end < 0:
         return None if len(data) < REQUEST_BYTES_MAX else WebRequest(len(data), 431, True)
@@ -98,7 +99,7 @@ def first_request(data: bytes) -> WebRequest | None:
 
 
 def _fields(lines: list[bytes]) -> dict[bytes, bytes] | None:
-    """By their names in small letters; None if a line is no field, or two say different things."""
+    """Parse headers by lower-case name. Return None if one is malformed or two conflict."""
     fields: dict[bytes, bytes] = {}
     for line in lines:
         name, colon, value = line.partition(b":")

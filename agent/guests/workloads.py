@@ -1,9 +1,10 @@
-"""What guests can be told to do, and what a VM must have for it."""
+"""The guest interface, and the defaults and memory requirements of each workload."""
 
 from typing import Protocol
 
 from protocol.errors import ClusterError
 from protocol.names import PAGE_BYTES, Workload
+from protocol.units import exact_size
 from protocol.workload import DISK_WORKLOADS, SERVICE_BYTES_MIN, WORKLOADS, block_bytes
 
 _RATES_BYTES_PER_S = {
@@ -22,20 +23,20 @@ _RATES_BYTES_PER_S = {
 _OPERATIONS_PER_S = {"ledger": 200, "database": 200}
 
 DISK_GUEST_PAGES_MIN = 256
-"""A guest with a disk needs room for the requests that are under way, and for its own memory."""
+"""A disk guest needs pages for its request buffers and for its private state."""
 
 
 class Guest(Protocol):
-    """A program in a VM. `step` does at most `budget` units of work and says how many.
+    """A program in a VM. `step` does at most `budget` units of work and returns how many it did.
 
-    A unit is a page that is written, or an operation on a disk. `epoch` is the one under which the
-    guest runs: it is stamped on what goes to disks.
+    A unit is a page write or a disk operation. `epoch` is the VM's current epoch, which is stamped
+    on data written to disk.
     """
 
     epoch: int
 
     def boot(self, seed: int) -> None:
-        """Write the registers of a guest that has done nothing yet."""
+        """Initialise the registers of a new guest."""
 
     def step(self, budget: int) -> int: ...
 
@@ -44,13 +45,13 @@ class Guest(Protocol):
 
 
 class RegistersLost(ClusterError):
-    """The VM's memory holds no registers of the guest that should go on in it."""
+    """The VM's memory does not contain valid registers for this guest."""
 
     definite = True
 
 
 def unit_bytes(workload: Workload) -> int:
-    """What one unit of a guest's work writes."""
+    """Return the bytes written by one unit of work."""
     return block_bytes(workload) or PAGE_BYTES
 
 
@@ -63,16 +64,16 @@ def rate_bytes_per_s(workload: Workload) -> int:
 
 
 def set_pages(workload: Workload, pages: int) -> int:
-    """How many pages a workload works on: its own set or its default, without the registers."""
+    """Return the size of the working set in pages, excluding the register page."""
     default = pages // 16 if workload.name in ("hotspot", "hotcold") else pages - 1
     return max(1, min(workload.set_bytes // PAGE_BYTES or default, pages - 1))
 
 
 def validate_workload(workload: Workload, memory_bytes: int) -> str | None:
-    """What is wrong with a workload for a VM of this size, as a sentence; None if nothing is."""
+    """Return an error message if the workload is invalid for a VM of this size, otherwise None."""
     name = workload.name
     if name not in WORKLOADS:
-        return f"There is no workload {name!r}; there are {', '.join(WORKLOADS)}."
+        return f"Unknown workload {name!r}; choose one of {', '.join(WORKLOADS)}."
     if workload.rate_bytes_per_s < 0:
         return (
             f"The rate of workload {name} is {workload.rate_bytes_per_s} bytes/s; "
@@ -84,17 +85,17 @@ def validate_workload(workload: Workload, memory_bytes: int) -> str | None:
     least = SERVICE_BYTES_MIN // PAGE_BYTES if name == "service" else least
     if memory_bytes < least * PAGE_BYTES:
         return (
-            f"Workload {name} needs a VM of at least {least * PAGE_BYTES} bytes: "
-            "a page for its registers and some to work on."
+            f"Workload {name} needs a VM of at least {exact_size(least * PAGE_BYTES)} for its "
+            "registers and its data."
         )
     if workload.set_bytes < 0 or workload.set_bytes % PAGE_BYTES:
         return (
-            f"The set of workload {name} is {workload.set_bytes} bytes; "
-            f"it must be 0 (its default) or a multiple of {PAGE_BYTES}."
+            f"The working set of workload {name} is {workload.set_bytes} bytes; it must be 0 (its "
+            f"default) or a multiple of {PAGE_BYTES}."
         )
     if workload.set_bytes > memory_bytes:
         return (
-            f"The set of workload {name} is {workload.set_bytes} bytes, "
-            f"but the VM has only {memory_bytes}."
+            f"The working set of workload {name} is {exact_size(workload.set_bytes)}, but the VM "
+            f"has only {exact_size(memory_bytes)}."
         )
     return None

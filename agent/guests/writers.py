@@ -1,12 +1,12 @@
-"""Guests whose whole state lies in the VM's own pages: they write memory, each by a rule.
+"""Guests that write memory in a deterministic pattern.
 
-Page 0 is a guest's registers. A guest object keeps nothing between two steps, so it can be stopped
-after any step, its pages moved, and another guest object goes on exactly where it was. What a guest
-writes follows from its registers alone, however its work is cut into steps.
+Page 0 holds the registers, and the guest object keeps no state between steps. A guest can therefore
+be stopped after any step and continued by another object on a copy of the memory. Its writes depend
+only on the registers, regardless of how the work is split into steps.
 
-The rule of the wave (memory that proves itself): the set is pages 1..set_pages. In round r, at
-position p, the first p pages of the set hold r + 1 and the others r, each in its first and in its
-last word. A page that was lost, left old, torn or put elsewhere breaks the wave where it is.
+The wave workload makes memory self-verifying. Its working set is pages 1 to n. In round r at
+position p, the first p pages hold r + 1 and the others r, in both their first and last word. A
+lost, stale, torn or misplaced page breaks this invariant at that page.
 """
 
 import numpy as np
@@ -35,11 +35,11 @@ from protocol.workload import WORKLOADS
 _HOT_TENTHS = 9
 
 MAX_STEP_PAGES = 256
-"""With a kernel fault of 2 us on each page of a step, a boundary still comes every 0.5 ms."""
+"""At 2 us of page fault time per page, this keeps a step to about 0.5 ms."""
 
 
 class Idle:
-    """Does nothing, and has no registers."""
+    """A guest that does nothing and has no registers."""
 
     steps = 0
     epoch = 0
@@ -52,7 +52,7 @@ class Idle:
 
 
 class Writer:
-    """A guest that writes pages, by one of the rules below or in `laws`."""
+    """A guest that writes pages in one of the patterns below or in `distributions`."""
 
     def __init__(self, workload: Workload, memory: Pages, marks: Marks | None = None) -> None:
         self.epoch = 0
@@ -65,7 +65,7 @@ class Writer:
 
     @property
     def steps(self) -> int:
-        """How many pages the guest has written since it was booted, wherever it ran."""
+        """Pages written since boot, on all nodes."""
         return int(self._registers[STEPS])
 
     def boot(self, seed: int) -> None:
@@ -89,20 +89,20 @@ class Writer:
         self._registers[STEPS] += np.uint64(count)
         if (
             self._marks is not None
-        ):  # after the write, so that a mark that is seen has its write before it
+        ):  # mark after writing, so that a visible mark implies a completed write
             self._marks[written] = 1
             self._marks[0] = 1
         return count
 
     def _check_registers(self) -> None:
-        """The registers may have come over the network: nothing in them is believed unseen."""
+        """Validate the registers, which may have arrived over the network."""
         magic, kind, _, position, _, _, pages = self._registers[: SET_PAGES + 1].tolist()
         if magic != MAGIC or kind != self._kind:
             wanted = WORKLOADS[self._kind]
-            raise RegistersLost(f"Page 0 holds no registers of a {wanted} guest.")
+            raise RegistersLost(f"Page 0 does not contain the registers of a {wanted} guest.")
         if not position < pages < len(self._memory):
             raise RegistersLost(
-                f"The registers say page {position} of {pages}, which the VM cannot have."
+                f"Invalid registers: page {position} of {pages} is out of range for this VM."
             )
 
 
@@ -114,7 +114,7 @@ def _write_uniform(memory: Pages, registers: Pages, count: int) -> Written:
 
 
 def _write_hotspot(memory: Pages, registers: Pages, count: int) -> Written:
-    """Nine writes of ten go to the hot set, the others anywhere."""
+    """Send 90 % of the writes to the working set, and the rest anywhere."""
     values = next_random(registers, count)
     hot = (values >> np.uint64(40)) % np.uint64(10) < _HOT_TENTHS
     limits = np.where(hot, registers[SET_PAGES], np.uint64(len(memory) - 1))
@@ -124,7 +124,7 @@ def _write_hotspot(memory: Pages, registers: Pages, count: int) -> Written:
 
 
 def _write_sweep(memory: Pages, registers: Pages, count: int) -> Written:
-    """Each page of the set in turn, around and around."""
+    """Write the pages of the working set sequentially, wrapping around."""
     around = registers[ROUND] + np.uint64(1)
     pages = next_in_turn(registers, count)
     memory[pages, 1] = around
@@ -132,7 +132,7 @@ def _write_sweep(memory: Pages, registers: Pages, count: int) -> Written:
 
 
 def _write_wave(memory: Pages, registers: Pages, count: int) -> Written:
-    """Add one to each page in turn; the rule of the wave is told at the top of this module."""
+    """Increment the next pages, maintaining the wave invariant (see the module docstring)."""
     pages = next_in_turn(registers, count)
     memory[pages, 0] += np.uint64(1)
     memory[pages, LAST] += np.uint64(1)
@@ -149,13 +149,13 @@ _WRITES: dict[str, Write] = {
 
 
 def check_wave(memory: Pages) -> str | None:
-    """Where the wave is broken, as a sentence; None where it is whole."""
+    """Return an error message if the wave invariant is violated, otherwise None."""
     registers = memory[0]
     if registers[0] != MAGIC or registers[KIND] != WORKLOADS.index("wave"):
-        return "Page 0 holds no registers of a wave guest."
+        return "Page 0 does not contain the registers of a wave guest."
     position, around, pages = (int(registers[word]) for word in (POSITION, ROUND, SET_PAGES))
     if not position < pages < len(memory):
-        return f"The registers say page {position} of {pages}, which the VM cannot have."
+        return f"Invalid registers: page {position} of {pages} is out of range for this VM."
     expected = around + (np.arange(pages, dtype=np.uint64) < position).astype(np.uint64)
     for word, place in ((0, "starts"), (LAST, "ends")):
         found = memory[1 : pages + 1, word]
@@ -163,7 +163,7 @@ def check_wave(memory: Pages) -> str | None:
         if len(broken):
             first = int(broken[0])
             return (
-                f"Page {first + 1} {place} with {found[first]} where the wave is at "
-                f"{expected[first]}; {len(broken)} of {pages} pages are off."
+                f"Page {first + 1} {place} with {found[first]} instead of {expected[first]}; "
+                f"wrong pages: {len(broken)} of {pages}."
             )
     return None

@@ -1,4 +1,4 @@
-"""Whose words count here: who may give this agent orders, and what of them is stale."""
+"""Checks that a coordinator message is for this cluster, incarnation and term."""
 
 from dataclasses import dataclass
 
@@ -20,19 +20,21 @@ from protocol.names import Incarnation, Term, Timing
 
 @dataclass(frozen=True, slots=True)
 class Refusal:
-    """Why a message carries no authority here; `hangs_up`: nor will another from who said it."""
+    """Why a message is rejected. With `disconnect`, nothing else from its sender can be valid."""
 
     reason: str
     hangs_up: bool
 
 
 SILENCE_MIN_S = 2.0
-"""What TCP may need to send a lost segment again, however fast the cluster's heartbeats are."""
+"""Lower bound of the leader timeout. Allows for a TCP retransmission even with fast heartbeats."""
 
 
 def silence_max_s(timing: Timing) -> float:
-    """How long a leader may say nothing. It pings once per delay; one that is silent for longer is
-    frozen, cut off or resigned, and its link only keeps the agent from finding the next one.
+    """Return how long a leader may be silent before the agent disconnects.
+
+    A leader pings once per heartbeat interval. One that stays silent is frozen, partitioned or has
+    resigned, and its link only keeps the agent from finding the next leader.
     """
     return max(timing.support_s + timing.delay_s, SILENCE_MIN_S)
 
@@ -40,8 +42,9 @@ def silence_max_s(timing: Timing) -> float:
 def refusal(
     message: ToAgent, record: NodeRecord, incarnation: Incarnation, leader: Term | None
 ) -> Refusal | None:
-    """Why `message` is not obeyed by this life of the node; None if it is. `leader` is the term
-    that was welcomed on this link.
+    """Return why this incarnation rejects `message`, or None if it is accepted.
+
+    `leader` is the term of the `Welcome` received on this link, if any.
     """
     assert not isinstance(message, TurnedAway)
     said = type(message).__name__
@@ -52,36 +55,43 @@ def refusal(
     )
     if message.cluster != record.cluster and not is_unbound:
         return Refusal(
-            f"A {said} was for cluster {message.cluster}; this node is of "
-            f"{record.cluster or 'none'}.",
+            f"Rejected {said} for cluster {message.cluster}: this node belongs to "
+            f"{record.cluster or 'no cluster'}.",
             hangs_up=True,
         )
     if isinstance(message, WantCopy):
-        return None  # a question, which nothing follows from here
+        return None  # read-only, so any term may ask
     if message.term < record.highest_term:
         return _stale(message.term, record)
-    # These are for who was not welcomed, too: the second takes all rights, the others give none.
+    # These need no Welcome: eviction only removes rights, and the others grant none.
     needs_no_welcome = is_unbound or isinstance(message, Arbitrate | Evicted | Measure)
     if message.term != leader and not needs_no_welcome:
-        return Refusal(f"A {said} of term {message.term} came before its welcome.", hangs_up=False)
+        return Refusal(f"Rejected {said}: no Welcome for term {message.term}.", hangs_up=False)
     if isinstance(message, ProposeView | Ping) or message.incarnation == incarnation:
         return None
-    return Refusal(f"A {said} was for {message.incarnation}, another life.", hangs_up=False)
+    return Refusal(
+        f"Rejected {said} for another incarnation ({message.incarnation}).", hangs_up=False
+    )
 
 
 def _welcome_refusal(
     welcome: Welcome, record: NodeRecord, incarnation: Incarnation
 ) -> Refusal | None:
     if welcome.incarnation != incarnation:
-        return Refusal(f"A welcome was for {welcome.incarnation}, another life.", hangs_up=False)
+        return Refusal(
+            f"Rejected Welcome for another incarnation ({welcome.incarnation}).", hangs_up=False
+        )
     if record.cluster not in (None, welcome.cluster):
         return Refusal(
-            f"The coordinator leads cluster {welcome.cluster}; this node is of {record.cluster}.",
+            f"The coordinator leads cluster {welcome.cluster}, but this node belongs to "
+            f"{record.cluster}.",
             hangs_up=True,
         )
     return _stale(welcome.term, record) if welcome.term < record.highest_term else None
 
 
 def _stale(term: Term, record: NodeRecord) -> Refusal:
-    reason = f"The coordinator speaks for term {term}; term {record.highest_term} was seen."
+    reason = (
+        f"The coordinator's term {term} is stale: this node has seen term {record.highest_term}."
+    )
     return Refusal(reason, hangs_up=True)

@@ -1,9 +1,7 @@
-"""Heartbeats: who is heard on which network, who supports this node, and what this node has
-promised to others.
+"""Heartbeats: route liveness, and the lease grants that this node receives and issues.
 
-A promise of support is counted by the asker from the moment it *sent* the heartbeat that was
-answered, and by the giver from the moment it answered, with an allowance for drift: the asker
-always stops counting first.
+The requester counts a grant from when it *sent* the heartbeat. The grantor counts from when it
+replied, and adds a margin for clock drift. So a grant always expires on the requester first.
 """
 
 from collections.abc import Collection
@@ -16,9 +14,7 @@ from protocol.names import ClusterId, Incarnation, NetworkName, NodeName, Timing
 
 
 class Promises:
-    """Until when, on this node's clock, a promise of support to an incarnation may still be counted
-    on.
-    """
+    """The local expiry times of the lease grants that this node has issued, by incarnation."""
 
     def __init__(self) -> None:
         self._until: dict[Incarnation, float] = {}
@@ -27,7 +23,7 @@ class Promises:
         self._until[to] = max(until, self._until.get(to, NEVER))
 
     def ran_out_at(self, keep: Collection[Incarnation]) -> float:
-        """When the last promise to anybody but `keep` will have run out."""
+        """Return when the last grant to an incarnation outside `keep` expires."""
         return max((end for to, end in self._until.items() if to not in keep), default=NEVER)
 
     def forget_old(self, now: float) -> None:
@@ -36,7 +32,7 @@ class Promises:
 
 @dataclass(slots=True)
 class Route:
-    """One peer on one network: what was sent, and what was heard."""
+    """The heartbeat state for one peer on one network."""
 
     node: NodeName
     incarnation: Incarnation
@@ -52,30 +48,28 @@ class Route:
         return now - self.heard_at <= silence_max_s
 
     def is_up(self, now: float, silence_max_s: float) -> bool:
-        """A route counts as up only in both directions."""
+        """Return whether heartbeats get through in both directions."""
         return self.hears_us and self.is_heard(now, silence_max_s)
 
 
 @dataclass(frozen=True, slots=True)
 class Around:
-    """What the node knows besides: its lease, who supports it now, and whom it hears."""
+    """A snapshot for the witness voter: the lease, the current grantors and the reachable peers."""
 
     lease_end_s: float
     supporters: frozenset[NodeName]
-    """Itself among them."""
+    """Includes this node."""
 
     witness_supports: bool
-    """Another node carries the witness's vote, and has promised it."""
+    """Another node holds the witness vote and has granted it to this one."""
 
     heard: Collection[NodeName]
     spent_until_s: float
-    """When all use of the vote that was promised or counted here will be over."""
+    """When every use of the witness vote that was granted or counted here expires."""
 
 
 class Heartbeats:
-    """The heartbeats of one incarnation under its adopted view. It owns no clock and sends nothing
-    itself.
-    """
+    """The heartbeat state machine of one incarnation. Reads no clock and performs no I/O."""
 
     def __init__(
         self, node: NodeName, incarnation: Incarnation, networks: Collection[NetworkName]
@@ -83,10 +77,10 @@ class Heartbeats:
         self.promises = Promises()
         self.lease_end_s = NO_LEASE
         self.carried_until_s = NEVER
-        """Until when this node may use the witness's vote, as `agent.witness.voter` says."""
+        """Until when this node may use the witness vote. Set by `agent.witness.voter`."""
 
         self.carried_spent_s = NEVER
-        """When every use of that vote that was promised or counted here will be over."""
+        """When every use of the witness vote that was granted or counted here expires."""
 
         self._node = node
         self._incarnation = incarnation
@@ -102,16 +96,15 @@ class Heartbeats:
         self._ring: list[Route] = []
         self._support_ends: dict[NodeName, float] = {}
         self._seq = 0
-        # Slot k of the ring is due at base + k * step, so the sends are spread evenly over the
-        # period.
+        # Slot k of the ring is due at base + k * step, which spreads sends evenly over the period.
         self._slot = 0
         self._base_s = 0.0
         self._step_s = self._timing.delay_s
 
-    # ---- what this node lives by
+    # ---- view and sending
 
     def live_by(self, view: View, cluster: ClusterId, timing: Timing, now: float) -> None:
-        """Adopt `view`. A lease that was given lasts: a promise is kept in any view."""
+        """Adopt `view`. The current lease stays valid, because grants are honoured across views."""
         votes_changed = self._view is None or self._view.votes.index != view.votes.index
         old = self._routes
         self._view, self._cluster, self._timing = view, cluster, timing
@@ -149,8 +142,9 @@ class Heartbeats:
         return float("inf") if self._view is None else self._base_s + self._slot * self._step_s
 
     def send_due(self, now: float) -> list[SendBeat]:
-        """The heartbeats whose turn has come; after a long sleep one for each route, not one for
-        each turn.
+        """Return the heartbeats that are due.
+
+        After a long stall, send one per route, not a burst.
         """
         if self._view is None:
             return []
@@ -184,16 +178,14 @@ class Heartbeats:
         )
         return SendBeat(route.network, route.address, route.port, beat)
 
-    # ---- what others say
+    # ---- receiving
 
     def hear(
         self, network: NetworkName, beat: Heartbeat, may_support: bool, now: float
     ) -> list[SendBeat]:
-        """A peer's heartbeat: remember that it is heard, and answer it, with support if this node
-        may give it.
+        """Record a peer's heartbeat and answer it, with a lease grant if allowed.
 
-        `may_support`: the start wait is over and no view is pending that leaves the sender's
-        incarnation out.
+        `may_grant` is true if the restart wait is over and no pending view excludes the sender.
         """
         route = self._routes.get((beat.sender, network))
         view = self._view
@@ -227,9 +219,7 @@ class Heartbeats:
         self.carried_spent_s = max(self.carried_spent_s, until_s)
 
     def hear_answer(self, network: NetworkName, answer: HeartbeatAnswer, now: float) -> bool:
-        """A peer's answer: count its support from when the answered heartbeat was sent. True if the
-        lease grew.
-        """
+        """Count a peer's grant from when the heartbeat was sent. Return True if the lease grew."""
         route = self._routes.get((answer.sender, network))
         if (
             route is None
@@ -255,7 +245,7 @@ class Heartbeats:
         return self._renew(now)
 
     def carry(self, until_s: float, now: float) -> None:
-        """The witness's vote may be promised and counted until `until_s` (`NEVER`: not at all)."""
+        """Allow granting and counting the witness vote until `until_s` (`NEVER`: not at all)."""
         self.carried_until_s = until_s
         if self._view is not None and now < until_s:
             self._renew(now)
@@ -274,10 +264,10 @@ class Heartbeats:
         self.lease_end_s = end
         return True
 
-    # ---- for the witness
+    # ---- witness
 
     def around(self, now: float) -> Around:
-        """What decides whether the witness's vote is wanted here."""
+        """Return the state that determines whether this node needs the witness vote."""
         silence_s = self._timing.support_s
         return Around(
             self.lease_end_s,
@@ -292,7 +282,7 @@ class Heartbeats:
     # ---- reports
 
     def routes(self, now: float) -> tuple[RouteReport, ...]:
-        """Each that is up or down; one that has just begun is neither."""
+        """Report each route as up or down. New routes are omitted until they are up or time out."""
         silence_s = self._timing.support_s
         return tuple(
             RouteReport(route.node, route.network, is_up)
@@ -302,7 +292,7 @@ class Heartbeats:
 
 
 def _kept(old: Route | None, new: Route) -> Route:
-    """A route to the same life of a peer keeps what it knows; another life starts unheard."""
+    """Keep the state of a route to the same incarnation. A new incarnation starts afresh."""
     if old is None or old.incarnation != new.incarnation:
         return new
     old.address, old.port = new.address, new.port

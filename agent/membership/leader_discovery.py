@@ -1,6 +1,4 @@
-"""The search for the coordinator that leads: how soon the next one is asked, and how long one that
-says nothing is waited for.
-"""
+"""Leader discovery: the retry backoff and timeouts for cycling through coordinator addresses."""
 
 from protocol.messages import FromAgent, Hello, Message, Welcome
 
@@ -9,30 +7,36 @@ AGAIN_AFTER_GROWTH = 1.5
 AGAIN_AFTER_MAX_S = 1.0
 AGAIN_AFTER_OF_SEVERAL_MAX_S = 0.4
 CONNECT_WITHIN_S = 2.0
-"""A single coordinator may be slow; of several, one that does not answer is passed over sooner."""
+"""A single coordinator is allowed to be slow.
+
+With several, an unresponsive one is skipped sooner.
+"""
 
 CONNECT_WITHIN_OF_SEVERAL_S = 0.5
 NEXT_AFTER_S = 0.02
-"""From one coordinator to the next, until all have been asked."""
+"""Delay between addresses within one cycle."""
 
 SILENT_BEATS = 2.5
 SILENT_LEAST_S = 2.5
-"""A leader says something with every beat; one that misses two of them may be frozen. (A single
-coordinator is borne for longer: `authority.silence_max_s`.)
+"""A leader pings every heartbeat interval; one that misses two may be frozen.
+
+A single coordinator gets more time: see `authority.leader_timeout_s`.
 """
 
 GATHERING_FIRST_S = 0.25
 GATHERING_S = 0.75
 GATHERING_MAX_S = 24.0
-"""Before a welcome a leader may wait for other nodes in silence, so each round waits longer."""
+"""A leader may wait silently for other nodes before its Welcome, so this timeout doubles per
+cycle.
+"""
 
 NEVER = float("inf")
 
 
 class Search:
-    """Goes round `addresses` places where a coordinator may be, of `several` coordinators or one.
+    """Paces attempts over `addresses` coordinator addresses, of one or `several` coordinators.
 
-    Fed with what becomes of each connection, and with `now` in seconds.
+    The caller reports the outcome of each connection. Times are in seconds.
     """
 
     def __init__(self, addresses: int, several: bool) -> None:
@@ -51,22 +55,22 @@ class Search:
 
     @property
     def silence_s(self) -> float:
-        """How long this coordinator may say nothing."""
+        """How long the current coordinator may stay silent."""
         return self._silence_s
 
     @property
     def silent_at(self) -> float:
-        """When it has said nothing for too long; never, where there is nobody else to go to."""
+        """When the current coordinator times out. Never, if there is no other to try."""
         return self._heard_at + self._silence_s if self._several else NEVER
 
     def connected(self, now: float) -> None:
-        """A coordinator is there; a node of no cluster is not spoken to, so nothing is expected."""
+        """Record a new connection. No timeout applies yet, as an unclustered node gets no reply."""
         self._was_welcome = False
         self._silence_s = NEVER
         self._heard_at = now
 
     def said(self, message: FromAgent) -> None:
-        """Who says which cluster it belongs to may expect an answer."""
+        """Start the Welcome timeout when the agent sends a Hello that names its cluster."""
         if isinstance(message, Hello) and message.cluster is not None:
             self._silence_s = self._gathering_s
 
@@ -78,18 +82,21 @@ class Search:
             self._silence_s = max(SILENT_LEAST_S, SILENT_BEATS * message.timing.delay_s)
 
     def fell_silent(self) -> None:
-        """It was left for its silence; after a welcome it is met again until its place is taken."""
+        """Record a timeout.
+
+        A silent leader may be reached again, so shorten the next wait for it.
+        """
         if self._was_welcome:
             self._gathering_s = GATHERING_FIRST_S
 
     def ended(self) -> float:
-        """A link that stood is gone; how long to wait before the next address is tried."""
+        """Record a closed link, and return the delay before the next address is tried."""
         if self._was_welcome or not self._several:
             self._pause_s, self._in_vain = AGAIN_AFTER_S, -1
         return self.missed()
 
     def missed(self) -> float:
-        """Nobody led there; how long to wait before the next address is tried."""
+        """Record a failed attempt, and return the delay before the next address is tried."""
         self._in_vain += 1
         if self._in_vain % self._addresses and self._several:
             return NEXT_AFTER_S

@@ -1,11 +1,11 @@
-"""How long a node may run guests: as long as a quorum of the configured votes supports it."""
+"""Computes a node's lease: it may run guests while it holds grants from a quorum of votes."""
 
 from collections.abc import Mapping
 
 from protocol.names import NodeName, VoteConfig
 
 NO_LEASE = 0.0
-"""The end of a lease that was never given, or was taken away."""
+"""The expiry of a lease that was never granted or has been revoked."""
 
 NEVER = float("-inf")
 
@@ -13,11 +13,10 @@ NEVER = float("-inf")
 def lease_end(
     votes: VoteConfig, support_ends: Mapping[NodeName, float], witness_end: float = NEVER
 ) -> float:
-    """The latest time up to which the supporters' votes reach the quorum; `NO_LEASE` if they never
-    do.
+    """Return the latest time until which the grants form a quorum, or `NO_LEASE`.
 
-    `support_ends` says until when each node's support lasts, this node's own among them, and
-    `witness_end` until when the witness's vote does. Nodes without votes do not count.
+    `grant_ends` has the expiry of each node's grant, including this node's own, and `witness_end`
+    that of the witness vote. Nodes without votes are ignored.
     """
     needed = votes.needed
     counted = 0
@@ -37,8 +36,9 @@ def lease_end(
 
 
 def suffices_alone(votes: VoteConfig, node: NodeName, carries_witness: bool = False) -> bool:
-    """Whether the node's own votes are a quorum, with the witness's if it carries that: as in a
-    cluster of one, with the peer of two lost, or where only the disk counts.
+    """Return whether the node's own votes, plus the witness vote if it holds it, are a quorum.
+
+    Examples are a one-node cluster, the survivor of two nodes with a witness, and disk-only mode.
     """
     own = dict(votes.votes).get(node, 0)
     if carries_witness and votes.witness is not None:

@@ -1,11 +1,10 @@
-"""How long after its end a life's promises may still count, which its next life has to wait out.
+"""The wait after a restart until the lease grants of the previous incarnation have expired.
 
-A promise lasts as long as it says itself (L when it was made), so peers need not know of a change
-of the clocks. The giver has to: if L becomes shorter while the node runs, promises of the longer
-one are still about, and a crash now must be followed by a start wait that covers them. So the
-record keeps the longer wait (`outlast_s`), and drops it only when that time has passed since the
-last promise of the longer kind. If L becomes longer, the record names the new one before a promise
-of it is made.
+Each grant carries its own duration L, so peers need not know about timing changes, but the grantor
+does. If L is shortened, longer grants are still outstanding, and the wait after a crash must cover
+them. The node record therefore keeps the longer wait (`outlast_s`) until that much time has passed
+since the last long grant. If L is lengthened, the record is updated before the first longer grant
+is issued.
 """
 
 from dataclasses import replace
@@ -17,34 +16,30 @@ FOREVER = float("inf")
 
 
 def wait_s(record: NodeRecord) -> float:
-    """How long the next life waits, on its own clock, before it promises or acknowledges."""
+    """Return how long the next incarnation must wait before it grants leases or acks a view."""
     if is_brand_new(record):
         return 0.0
     return max(record.outlast_s, record.timing.outlast_s)
 
 
 def is_brand_new(record: NodeRecord) -> bool:
-    """No life of this node can have promised anything: it was never in a cluster, or has been out
-    of it for long enough.
-    """
+    """Return whether no grant can be outstanding: the node was never clustered, or not recently."""
     return record.cluster is None and record.outlast_s == 0.0
 
 
 def forgotten(record: NodeRecord) -> NodeRecord:
-    """The record of a node that was evicted: it knows no cluster, but its promises are kept, and it
-    stays set up as it was.
-    """
+    """Return the record of an evicted node, which keeps only its restart wait and installation."""
     return NodeRecord(outlast_s=wait_s(record), installation=record.installation)
 
 
 class Pledges:
-    """When the longer wait may be dropped from the record."""
+    """Tracks when the longer restart wait can be dropped from the node record."""
 
     def __init__(self, record: NodeRecord, born_s: float) -> None:
         self.drop_s = born_s + wait_s(record) if record.outlast_s else FOREVER
 
     def retimed(self, record: NodeRecord, timing: Timing, now: float) -> NodeRecord:
-        """The record with the clocks of `timing`. From now on promises are made under these."""
+        """Return the record updated to `timing`, which applies to all grants from now on."""
         if timing == record.timing:
             return record
         before_s = wait_s(record)
@@ -55,7 +50,7 @@ class Pledges:
         return replace(record, timing=timing, outlast_s=before_s)
 
     def dropped(self, record: NodeRecord, now: float) -> NodeRecord:
-        """The record without the longer wait, once nothing is left that needs it."""
+        """Return the record without the longer wait if all longer grants have expired."""
         if now < self.drop_s:
             return record
         self.drop_s = FOREVER

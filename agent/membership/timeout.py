@@ -1,14 +1,14 @@
-"""Waiting for something outside that may never come."""
+"""A timeout that tolerates the process being frozen."""
 
 from dataclasses import dataclass
 
 
 @dataclass(slots=True)
 class Patience:
-    """A wait that began at `since_s`.
+    """A timeout that started at `since_s`.
 
-    Who slept through the end of it was frozen itself, and has not waited: what it waited for may
-    have come and lie unread. For such a one the wait begins anew.
+    If it is first checked more than `slack_s` after its deadline, the process itself was frozen and
+    the awaited input may be unread. The timeout then restarts instead of expiring.
     """
 
     since_s: float

@@ -1,8 +1,7 @@
-"""Which view this node lives by, and when it may acknowledge the next.
+"""Tracks the adopted membership view, and when a proposed one may be acknowledged.
 
-An acknowledgement says: nobody who is not in this view can still count on me. So it waits until
-every promise of support to those who are left out has run out, and, in a new incarnation, every
-promise of the one before.
+An acknowledgement guarantees that no node outside the view holds a lease grant from this one. It is
+delayed until all grants to excluded nodes, and those of the previous incarnation, have expired.
 """
 
 import enum
@@ -14,19 +13,19 @@ from protocol.names import Incarnation, NodeName, Term, View, ViewNumber
 
 
 class Verdict(enum.Enum):
-    """What a node makes of a proposed view."""
+    """The result of evaluating a proposed view."""
 
-    PENDING = "it will be acknowledged as soon as the promises that stand against it have run out"
-    ADOPTED = "it is the one that this node lives by already"
-    OLD = "this node lives by a newer one"
-    NOT_IN_YET = "this incarnation was in no view so far, and is not in this one"
-    LEFT_OUT = "this incarnation was in a view, and is not in this one"
-    DIFFERS = "it has the number of the adopted view, but is another"
+    PENDING = "it will be acknowledged once all conflicting lease grants have expired"
+    ADOPTED = "this node has already adopted it"
+    OLD = "this node knows a newer view"
+    NOT_IN_YET = "this incarnation is not in it and has not been in any view"
+    LEFT_OUT = "this incarnation was in an earlier view but is not in this one"
+    DIFFERS = "it has the number of the adopted view but different content"
 
 
 @dataclass(frozen=True, slots=True)
 class Pending:
-    """A proposed view that waits until `ready_s` for promises to run out."""
+    """A proposed view that waits until `ready_s` for lease grants to expire."""
 
     term: Term
     view: View
@@ -35,7 +34,7 @@ class Pending:
 
 
 class Views:
-    """The adopted view and at most one pending; a newer proposal replaces an older one."""
+    """The adopted view and at most one pending view. A newer proposal replaces an older one."""
 
     def __init__(
         self, node: NodeName, incarnation: Incarnation, acked: ViewNumber, waits_until_s: float
@@ -50,19 +49,18 @@ class Views:
 
     @property
     def number(self) -> ViewNumber:
-        """The newest number that this node has acknowledged, in this life or an earlier one."""
+        """The highest view number that this node has acknowledged, in any incarnation."""
         return self._acked
 
     def wait_until(self, s: float) -> None:
-        """The start wait lasts so long at least."""
+        """Extend the restart wait to at least `until_s`."""
         self.waits_until_s = max(self.waits_until_s, s)
 
     def propose(self, term: Term, view: View, promises: Promises, brand_new: bool) -> Verdict:
-        """Take a leader's proposal. `brand_new`: this node never belonged to a cluster before this
-        one.
+        """Evaluate a leader's proposal.
 
-        A brand-new node in a cluster's first view has promised nothing in any earlier life: it need
-        not wait.
+        A `brand_new` node has no outstanding grants from earlier incarnations, so it skips the
+        restart wait for a cluster's first view.
         """
         if self.adopted is not None and view.number == self.adopted.number:
             return Verdict.ADOPTED if view == self.adopted else Verdict.DIFFERS
@@ -81,7 +79,7 @@ class Views:
         return Verdict.PENDING
 
     def may_support(self, incarnation: Incarnation, now: float) -> bool:
-        """Whether a promise to `incarnation` may be made now, as far as views have a say in it."""
+        """Return whether the restart wait and any pending view allow a grant to `incarnation`."""
         if now < self.waits_until_s:
             return False
         return self.pending is None or incarnation in self.pending.members
@@ -91,7 +89,7 @@ class Views:
         return float("inf") if self.pending is None else self.pending.ready_s
 
     def take_ready(self, now: float) -> View | None:
-        """The pending view, if it may be acknowledged now; it is the adopted one from then on."""
+        """Adopt and return the pending view if it may be acknowledged now."""
         if self.pending is None or now < self.pending.ready_s:
             return None
         view = self.pending.view
@@ -99,7 +97,5 @@ class Views:
         return view
 
     def drop_pending(self) -> None:
-        """Forget a proposal whose leader is gone: nothing was acknowledged, and the next leader
-        proposes anew.
-        """
+        """Drop the unacknowledged proposal of a lost leader. The next leader proposes its own."""
         self.pending = None

@@ -1,8 +1,8 @@
-"""The clients of a VM on a fabric where nothing can move between nodes: the lab's relay keeps their
-connections, and carries what they say over the cable to wherever the VM's adapter is plugged in.
+"""The VM's side of proxied client connections, for fabrics where addresses cannot move.
 
-How far each has come lies in the VM's pages while the guest stands still, and travels with them.
-What comes back out of pages came over the network, so nothing in it is believed unseen.
+The lab's relay terminates the clients' TCP connections and tunnels their data to the node that runs
+the VM. While the guest is paused, the stream offsets are stored in its memory and migrate with it.
+That data may have crossed the network, so it is validated on load.
 """
 
 import struct
@@ -16,17 +16,17 @@ from protocol.proxy_stream import CLIENTS_MAX, WINDOW_BYTES, End, port_of
 
 DATAGRAMS_MAX = 1024
 NOWHERE = PLACES
-"""The place of a client that the guest has left, until the relay knows."""
+"""The slot of a client that the guest has closed, until the relay acknowledges that."""
 
 _HEAD = struct.Struct("<QHBQQI")
 _COUNTS = struct.Struct("<II")
 
 
 class ProxiedClients:
-    """Whom the guest answers, and what is to be said over the cable. A place is one client's."""
+    """Maps the guest's client slots to tunnel streams. Performs no I/O."""
 
     def __init__(self, stored: bytes = b"") -> None:
-        """`stored`: what `packed` made; ConnectionsLost if it is not that."""
+        """Restore from the output of `serialize`. Raises ConnectionStateError if it is invalid."""
         self._ends, self._places, self._lost = _unpacked(stored)
         self._clients = {place: client for client, place in self._places.items()}
         taken = {*self._clients, *self._lost}
@@ -37,10 +37,10 @@ class ProxiedClients:
         self._datagrams = deque[Datagram](maxlen=DATAGRAMS_MAX)
         self._sent_back: list[Datagram] = []
 
-    # ---- for the guest
+    # ---- guest side
 
     def asking(self) -> Iterator[int]:
-        """Whose client has said something, or has gone."""
+        """Yield the slots whose client has sent data or disconnected."""
         yield from tuple(self._lost)
         for client in tuple(self._news):
             if client in self._places:
@@ -50,7 +50,10 @@ class ProxiedClients:
         return port_of(self._clients[place])
 
     def hear(self, place: int, most: int) -> bytes | None:
-        """What came, None if nothing did, nothing once the client has gone."""
+        """Read from a client.
+
+        Return None if no data is available, and b"" if it has disconnected.
+        """
         if place not in self._clients:
             return b""
         client = self._clients[place]
@@ -61,7 +64,10 @@ class ProxiedClients:
         return said
 
     def say(self, place: int, data: bytes) -> bool:
-        """Whether there is room for it; a client that does not listen is not worth waiting for."""
+        """Queue data.
+
+        Return False if the send window is full, rather than wait for a slow client.
+        """
         client = self._clients.get(place)
         if client is None or len(data) > self._ends[client].room_bytes:
             return False
@@ -87,16 +93,16 @@ class ProxiedClients:
         self._sent_back.append(Datagram(*peer, data))
 
     def _let_go(self, client: int) -> None:
-        """The guest has nothing to do with it any more; the relay has yet to hear that."""
+        """Close a client's stream. It is kept until the relay has acknowledged the close."""
         self._places.pop(client, None)
         self._news.pop(client, None)
         self._ends[client].leave()
         self._due[client] = None
 
-    # ---- for the cable
+    # ---- tunnel side
 
     def plugged_in(self) -> tuple[ClientAt, ...]:
-        """How far everybody has come, for a new cable. Nothing is said over it until `rehomed`."""
+        """Return all stream offsets for a new tunnel. No stream data is sent until `on_resumed`."""
         self._is_resumed = False
         self._news.clear()
         for end in self._ends.values():
@@ -104,7 +110,7 @@ class ProxiedClients:
         return tuple(ClientAt(client, end.heard) for client, end in self._ends.items())
 
     def rehomed(self, answer: Rehomed) -> None:
-        """Who is not in the relay's answer has gone."""
+        """Resume the streams in the relay's reply, and drop all others."""
         heard = {one.client: one.heard for one in answer.clients}
         for client, end in tuple(self._ends.items()):
             if client not in heard or not end.resume(heard[client]):
@@ -113,7 +119,10 @@ class ProxiedClients:
         self._is_resumed = True
 
     def _lose(self, client: int) -> None:
-        """The guest hears of it with its next step, if it has not left by itself."""
+        """Drop a stream.
+
+        If its slot is still open, the guest sees the disconnect in its next step.
+        """
         del self._ends[client]
         place = self._places.pop(client, None)
         if place is not None:
@@ -121,15 +130,17 @@ class ProxiedClients:
             self._lost.append(place)
 
     def arrived(self, said: Carried) -> None:
-        """BadFrame if that cannot be, and then this cable is beyond use."""
+        """Process a segment. Raises BadFrame if it is invalid, which makes the tunnel unusable."""
         if not self._is_resumed:
-            raise BadFrame(f"client {said.client} says something before the relay has answered")
+            raise BadFrame(
+                f"data for client {said.client} arrived before the relay's handshake reply"
+            )
         client = said.client
         if client not in self._ends:
             if said.at or said.heard or len(self._ends) >= 2 * CLIENTS_MAX:
-                raise BadFrame(f"client {client} goes on, and nobody here knows it")
+                raise BadFrame(f"unknown client {client} cannot continue a stream")
             if port_of(client) not in PORTS:
-                raise BadFrame(f"client {client} came to a port where nobody is")
+                raise BadFrame(f"client {client} connected to a closed port")
             self._ends[client] = End()
             if self._free:
                 place = self._free.pop()
@@ -143,11 +154,11 @@ class ProxiedClients:
         self._due[client] = None
 
     def thrown(self, datagram: Datagram) -> None:
-        """The oldest are lost if the guest takes none."""
+        """Queue a datagram. The oldest is dropped if the queue is full."""
         self._datagrams.append(datagram)
 
     def next(self) -> Iterator[Carried | Datagram]:
-        """All that there is to say over the cable now."""
+        """Yield all messages that are due to be sent over the tunnel."""
         yield from self._sent_back
         self._sent_back.clear()
         if not self._is_resumed:
@@ -161,10 +172,10 @@ class ProxiedClients:
                     del self._ends[client]
         self._due.clear()
 
-    # ---- for the VM's pages
+    # ---- checkpointing
 
     def packed(self, room_bytes: int) -> bytes:
-        """Everybody for whom there is room; the others have gone when the guest runs again."""
+        """Serialise as many streams as fit. The rest appear disconnected when the guest resumes."""
         parts, gone = [], list(self._lost)
         used = _COUNTS.size + 2 * PLACES
         for client, end in self._ends.items():
@@ -182,7 +193,7 @@ class ProxiedClients:
 
 
 def _unpacked(data: bytes) -> tuple[dict[int, End], dict[int, int], list[int]]:
-    """Ends and places by client, and the places whose client has gone."""
+    """Return the streams and slots by client id, and the slots of disconnected clients."""
     ends: dict[int, End] = {}
     places: dict[int, int] = {}
     if not data:
@@ -195,9 +206,9 @@ def _unpacked(data: bytes) -> tuple[dict[int, End], dict[int, int], list[int]]:
             client, place, flags, heard, first, length = _HEAD.unpack_from(data, at)
             at += _HEAD.size
             if length > WINDOW_BYTES + 1 or at + length > len(data) or client in ends:
-                raise ConnectionsLost(f"What client {client} of the VM has yet to hear has no end.")
+                raise ConnectionsLost(f"The saved stream of client {client} is invalid.")
             if port_of(client) not in PORTS:
-                raise ConnectionsLost(f"Client {client} of the VM is at a port where nobody is.")
+                raise ConnectionsLost(f"Saved client {client} uses a port that is not served.")
             ends[client] = End(
                 heard,
                 first,
@@ -210,8 +221,8 @@ def _unpacked(data: bytes) -> tuple[dict[int, End], dict[int, int], list[int]]:
             if place != NOWHERE:
                 places[client] = place
     except struct.error:
-        raise ConnectionsLost("The VM's pages end in the middle of a connection.") from None
+        raise ConnectionsLost("The VM's saved connection state is truncated.") from None
     taken = [*gone, *places.values()]
     if len({*taken}) < len(taken) or max(taken, default=0) >= PLACES:
-        raise ConnectionsLost("Two clients of the VM have one place, or one has none.")
+        raise ConnectionsLost("The VM's saved connections have a duplicate or invalid slot.")
     return ends, places, gone

@@ -1,6 +1,6 @@
-"""TCP connections on their way from one node to another, as bytes in the pages of their VM.
+"""Serialises checkpointed TCP connections, which migrate in the VM's memory.
 
-What comes back out of pages came over the network, so nothing in it is believed unseen.
+The data may have crossed the network, so it is validated on load.
 """
 
 import struct
@@ -13,27 +13,30 @@ _HEAD = struct.Struct("<HH4sHIIHBBBI20sIII")
 _COUNTS = struct.Struct("<II")
 QUEUE_BYTES_MAX = 1 << 20
 PLACES = 1024
-"""How many connections a VM has at most."""
+"""Maximum number of connections per VM."""
 
 ECHO_PORT, WEB_PORT, KEYS_PORT = 7, 80, 6379
 PORTS = (ECHO_PORT, WEB_PORT, KEYS_PORT)
-"""Where a VM's clients come to."""
+"""The ports on which a VM serves clients."""
 
 
 class ConnectionsLost(ClusterError):
-    """The pages hold no connections that somebody could have put there."""
+    """The connection state in the VM's memory is invalid."""
 
     definite = True
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Connection:
-    """What the kernel knows of one connection, once neither end of it can say anything here.
+    """The kernel state of one frozen TCP connection.
 
-    `place`: which of the VM's it is. `port`: where its client came to. `heard` and `said`: the
-    numbers of the next bytes either way. `unread`: what came, and the guest has not taken;
-    `unheard`: what was sent, and perhaps never arrived; `unsent`: what waits behind that. `window`:
-    how much each side may say, as the kernel has it.
+    - `slot`: its index among the VM's connections.
+    - `port`: the local port.
+    - `rcv_nxt`, `write_seq`: the next sequence numbers to receive and to write.
+    - `unread`: data received but not yet read by the guest.
+    - `unacked`: data sent but not yet acknowledged.
+    - `unsent`: data queued behind that.
+    - `window`: the kernel's `tcp_repair_window` structure.
     """
 
     place: int
@@ -54,9 +57,7 @@ class Connection:
 
 @dataclass(frozen=True, slots=True)
 class Stored:
-    """All that a guest's adapter knows. `gone`: whose client has left, which the guest has yet to
-    hear.
-    """
+    """An adapter's saved state. `gone` lists slots whose disconnect the guest has not seen yet."""
 
     connections: tuple[Connection, ...] = ()
     gone: tuple[int, ...] = ()
@@ -65,7 +66,7 @@ class Stored:
 def packed(
     connections: Iterable[Connection], gone: Sequence[int], room_bytes: int
 ) -> tuple[bytes, tuple[int, ...]]:
-    """As many as there is room for, and the places of those that are gone now for want of it."""
+    """Serialise as many connections as fit. Return the data and the slots of those dropped."""
     parts, left = [], []
     used = _COUNTS.size + 2 * PLACES
     for one in connections:
@@ -98,7 +99,10 @@ def packed(
 
 
 def unpacked(data: bytes) -> Stored:
-    """What `packed` made, whatever lies behind it; ConnectionsLost if it is not that."""
+    """Parse the output of `serialize_connections`, ignoring trailing bytes.
+
+    Raises ConnectionStateError if it is invalid.
+    """
     if not data:
         return Stored()
     try:
@@ -128,7 +132,7 @@ def unpacked(data: bytes) -> Stored:
                 queues.append(data[at : at + length])
                 at += length
             if max(lengths) > QUEUE_BYTES_MAX or at > len(data):
-                raise ConnectionsLost(f"Connection {len(found) + 1} of the VM has no end.")
+                raise ConnectionsLost(f"Saved connection {len(found) + 1} has an invalid length.")
             found.append(
                 Connection(
                     place=place,
@@ -148,10 +152,10 @@ def unpacked(data: bytes) -> Stored:
                 )
             )
     except struct.error:
-        raise ConnectionsLost("The VM's pages end in the middle of a connection.") from None
+        raise ConnectionsLost("The VM's saved connection state is truncated.") from None
     places = {*gone, *(one.place for one in found)}
     if len(places) < len(gone) + len(found) or max(places, default=0) >= PLACES:
-        raise ConnectionsLost("Two connections of the VM have one place, or one has none.")
+        raise ConnectionsLost("The VM's saved connections have a duplicate or invalid slot.")
     if not {one.port for one in found} <= {*PORTS}:
-        raise ConnectionsLost("A connection of the VM is at a port where it has no clients.")
+        raise ConnectionsLost("A saved connection uses a port that is not served.")
     return Stored(tuple(found), gone)

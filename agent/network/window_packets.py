@@ -1,6 +1,6 @@
-"""Packets that tell the peer of a connection to hold back what it has to say, or to go on.
+"""TCP window updates that make a client stop sending during a pause, and resume afterwards.
 
-What it said to nobody it would repeat only after 200 ms.
+Data sent while the VM is unreachable would be retransmitted only after 200 ms.
 """
 
 import struct
@@ -19,7 +19,10 @@ _HEAD = _IP.pack(0x45, 0, 0, 0, 0x4000, 64, _TCP, 0)
 
 
 def window_packet(one: Connection, own: bytes, *, is_open: bool) -> bytes:
-    """An IP packet from the address `own`; the kernel adds its length and sum."""
+    """Build an IP packet from `local_address` that opens or closes the receive window.
+
+    The kernel fills in the IP length and checksum.
+    """
     host, port = one.peer
     *_, room, since = _WINDOW.unpack(one.window)
     left = max(0, room - (one.heard - since & _MASK)) if is_open else 0

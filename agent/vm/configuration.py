@@ -1,4 +1,4 @@
-"""A VM's configuration as JSON: on its volume, and in the state folder of the node that has it."""
+"""A VM's JSON configuration file, as stored on its volume, on its node and in exports."""
 
 import json
 
@@ -8,12 +8,15 @@ from protocol.workload import format_workload
 
 
 def configuration_path(vm: VmName) -> str:
-    """On the VM's volume, in the VM's own folder."""
+    """Return the path of the configuration file on the VM's volume."""
     return f"/{vm}/{vm}.json"
 
 
 def configuration(vm: VmName, spec: VmSpec, epoch: Epoch | None = None) -> str:
-    """With the epoch only on the node that runs it: on the volume it would soon be of the past."""
+    """Serialise the configuration.
+
+    Pass `epoch` only for the node's copy: elsewhere it goes stale.
+    """
     content: dict[str, object] = {"name": vm}
     if epoch is not None:
         content["epoch"] = epoch
@@ -28,12 +31,12 @@ def configuration(vm: VmName, spec: VmSpec, epoch: Epoch | None = None) -> str:
 
 
 def exported_disk(vm: VmName, number: int) -> str:
-    """Where the VM's virtual disks are outside the cluster, from 1 on."""
+    """Return the path of a virtual disk in an export. Numbers start at 1."""
     return f"/{vm}/disk{number}.vhd"
 
 
 def exported(vm: VmName, spec: VmSpec) -> str:
-    """What an import needs to know of the VM: `hvlab vm import` reads it."""
+    """Serialise the configuration of an export, which `hvlab vm import` reads."""
     content: dict[str, object] = {
         "name": vm,
         "memory_bytes": spec.memory_bytes,
@@ -50,10 +53,12 @@ def exported(vm: VmName, spec: VmSpec) -> str:
 
 
 def is_made(found: str | None, vm: VmName, spec: VmSpec) -> bool:
-    """Whether the VM has been made, from what was `found` at its path: the seed is what no other VM
-    of that name has. `Refused` if it is another one's place, or nobody knows whose.
+    """Return whether the VM's files exist, given the text of its configuration file.
+
+    The seed distinguishes VMs of the same name. Raises `Refused` if the file is unreadable or
+    belongs to another VM.
     """
-    if not found:  # an empty one was never written
+    if not found:  # an empty file was never written completely
         return False
     try:
         said = json.loads(found)
@@ -62,7 +67,7 @@ def is_made(found: str | None, vm: VmName, spec: VmSpec) -> bool:
         raise Refused(f"The VM's configuration cannot be read: {error!r}.") from error
     if whose != (vm, spec.seed):
         raise Refused(
-            f"{configuration_path(vm)} on {spec.home} is of another VM; remove its folder, or"
-            " choose another name."
+            f"{configuration_path(vm)} on {spec.home} belongs to another VM; remove its folder or "
+            "choose another name."
         )
     return True

@@ -1,4 +1,4 @@
-"""Files of VMs that are off, on their way out of the cluster or in: begun once, told again."""
+"""Tracks VM exports and imports. Orders are idempotent: a repeat replays the stored result."""
 
 from dataclasses import dataclass
 
@@ -9,12 +9,12 @@ from protocol.names import VmName
 
 Key = tuple[VmName, int]
 ENDED_MAX = 64
-"""How many ends can be told again."""
+"""Number of finished transfers whose result is remembered."""
 
 
 @dataclass(slots=True)
 class Transfers:
-    """Those of one life of the node."""
+    """The exports and imports of this incarnation."""
 
     running: set[Key]
     ended: dict[Key, Said]

@@ -1,4 +1,4 @@
-"""Copying the files of a VM that is off: what the core wants done and hears of it."""
+"""Actions and events for exporting and importing the files of a VM that is off."""
 
 from dataclasses import dataclass
 
@@ -7,7 +7,7 @@ from protocol.names import Epoch, VmName, VmSpec
 
 @dataclass(frozen=True, slots=True)
 class CopyFiles:
-    """Copy all files of the VM to `folder`, or from there if `inwards`. Ends in FilesCopied."""
+    """Copy the VM's files to `folder`, or from it if `inwards`. Completes with `FilesCopied`."""
 
     vm: VmName
     transfer: int
@@ -19,7 +19,7 @@ class CopyFiles:
 
 @dataclass(frozen=True, slots=True)
 class StopCopying:
-    """Its end is heard as that of any other."""
+    """Cancel a copy. It still completes with `FilesCopied`."""
 
     vm: VmName
     transfer: int
@@ -27,7 +27,7 @@ class StopCopying:
 
 @dataclass(frozen=True, slots=True)
 class FilesCopying:
-    """So much is there by now."""
+    """Progress of a copy."""
 
     vm: VmName
     transfer: int
@@ -37,7 +37,7 @@ class FilesCopying:
 
 @dataclass(frozen=True, slots=True)
 class FilesCopied:
-    """All of it is there, or, with a `reason`, nothing outside the cluster."""
+    """The copy has finished. If `reason` is set, it failed and left no export behind."""
 
     vm: VmName
     transfer: int

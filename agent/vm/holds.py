@@ -1,4 +1,7 @@
-"""When a guest may run: the one rule that the VM worker and the simulation both obey."""
+"""The rule for when a guest may run, shared by the VM worker and the simulation.
+
+A hold is a reason why the guest is paused.
+"""
 
 from protocol.names import Hold
 
@@ -6,20 +9,20 @@ ALL_HOLDS = Hold.OPERATOR | Hold.LEASE | Hold.ATTEMPT | Hold.FAULT
 
 
 def may_run(holds: Hold, lease_end_s: float, now_s: float) -> bool:
-    """Whether a guest may take its next step: nothing holds it, and its node's lease has not ended.
+    """Return whether the guest may take a step: it has no holds and the node's lease is valid.
 
-    A lease end that is not a number compares as ended, so a torn or missing value stops the guest.
+    A NaN lease end compares as expired, so a corrupt value stops the guest.
     """
     return not holds and now_s < lease_end_s
 
 
 def held(holds: Hold, by: Hold) -> Hold:
-    """The holds after `by` has set its own; setting it twice is setting it once."""
-    assert by & ALL_HOLDS, f"{by!r} is no hold that somebody can set"
+    """Return `holds` with `hold` set. Idempotent."""
+    assert by & ALL_HOLDS, f"cannot set invalid hold {by!r}"
     return holds | by
 
 
 def released(holds: Hold, by: Hold) -> Hold:
-    """The holds after `by` has released its own; what others set stays."""
-    assert by & ALL_HOLDS, f"{by!r} is no hold that somebody can release"
+    """Return `holds` with `hold` cleared and all others unchanged."""
+    assert by & ALL_HOLDS, f"cannot clear invalid hold {by!r}"
     return holds & ~by

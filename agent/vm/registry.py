@@ -1,5 +1,6 @@
-"""The VMs of this node: which are here, under which epoch, why they are held, and what is refused
-as stale.
+"""The agent core's record of local VMs: their phases, epochs and holds.
+
+Orders that name a stale epoch are rejected here.
 """
 
 import enum
@@ -27,17 +28,17 @@ from protocol.names import Epoch, Hold, VmName, VmSpec
 
 
 class Phase(enum.Enum):
-    """How far a VM is. Only what is `HERE` is this node's to report and to migrate."""
+    """A VM's lifecycle phase on this node. Only a VM in phase `HERE` can be migrated."""
 
-    CREATING = "its memory is being made"
-    HERE = "it is this node's, and runs when nothing holds it"
-    RESERVED = "an attempt fills it; it is another node's until the commit"
-    LEAVING = "its worker and memory are going"
+    CREATING = "its memory is being allocated"
+    HERE = "it is owned by this node and runs unless it has a hold"
+    RESERVED = "it is being received; the source owns it until the commit"
+    LEAVING = "its worker and memory are being released"
 
 
 @dataclass(slots=True)
 class Vm:
-    """One VM on this node."""
+    """The state of one VM on this node."""
 
     vm: VmName
     epoch: Epoch
@@ -48,15 +49,15 @@ class Vm:
     steps: int = 0
     dirty_bytes_per_s: float = 0.0
     move: storage_move.State | None = None
-    """Its files are on their way to another volume."""
+    """The storage migration in progress, if any."""
 
     saving: Saving | None = None
-    """Its memory is on its way into a file."""
+    """The phase of the save in progress, if any."""
 
 
 @dataclass(frozen=True, slots=True)
 class Started:
-    """It is here under this epoch."""
+    """The VM is on this node at `epoch`."""
 
     vm: VmName
     epoch: Epoch
@@ -64,7 +65,7 @@ class Started:
 
 @dataclass(frozen=True, slots=True)
 class Stopped:
-    """It is not here, and under this epoch never will be. `saved`: its memory is in a file."""
+    """The VM is gone and will never run here at `epoch`. `saved`: its memory is in a file."""
 
     vm: VmName
     epoch: Epoch
@@ -73,25 +74,25 @@ class Stopped:
 
 
 Word = Started | Stopped
-"""What the coordinator has to hear of a VM."""
+"""A VM state change to report to the coordinator."""
 
 Outcome = list[Action | Word | Said]
 
 
 class Vms:
-    """Every VM of this incarnation. `seen` is the highest epoch heard of each; what names an older
-    one is stale.
-    """
+    """All VMs of this incarnation. `highest_epochs` is used to detect stale orders."""
 
     def __init__(self) -> None:
         self.vms: dict[VmName, Vm] = {}
         self.seen: dict[VmName, Epoch] = {}
         self.kept: tuple[KeptImage, ...] = ()
         self._then: dict[VmName, Word | tuple[Epoch, VmSpec]] = {}
-        """What follows once a VM that leaves is gone: its stop is told, or it starts anew."""
+        """What to do once a VM has been destroyed: report its stop, or start it at a newer
+        epoch.
+        """
 
         self._saved: dict[VmName, Epoch] = {}
-        """Under which epoch a VM was last saved here, in case that has to be told again."""
+        """The epoch at which each VM was last saved here, for repeating the report."""
 
     def is_stale(self, vm: VmName, epoch: Epoch) -> bool:
         return epoch < self.seen.get(vm, Epoch(0))
@@ -101,24 +102,23 @@ class Vms:
 
     @property
     def has_guests(self) -> bool:
-        """Whether any VM is this node's; one that an attempt fills is still another's."""
+        """Whether this node owns any VM. Incoming migrations do not count."""
         for vm in self.vms.values():  # noqa: SIM110 - asked twice for every event
             if vm.phase is not Phase.RESERVED:
                 return True
         return False
 
-    # ---- what the coordinator orders
+    # ---- orders from the coordinator
 
     def start(self, vm: VmName, epoch: Epoch, spec: VmSpec, in_attempt: bool = False) -> Outcome:
-        """Start a VM, once for each epoch: what was stopped under an epoch is not started under it
-        again.
+        """Start a VM at most once per epoch. A VM stopped at an epoch is not restarted at it.
 
-        A VM that takes part in an attempt waits for the attempt's end, which may make it this
-        node's by itself.
+        If the VM is migrating, the start is deferred until the attempt ends, which may itself bring
+        the VM here.
         """
         here, seen = self.vms.get(vm), self.seen.get(vm, Epoch(0))
         if epoch < seen:
-            return [Stopped(vm, epoch, f"Epoch {epoch} of {vm} is over; epoch {seen} was seen.")]
+            return [Stopped(vm, epoch, f"Epoch {epoch} of {vm} is stale: the newest is {seen}.")]
         if epoch == seen:
             return self._start_again(here, vm, epoch, spec)
         self.see(vm, epoch)
@@ -126,29 +126,33 @@ class Vms:
             return self._create(vm, epoch, spec)
         self._then[vm] = (epoch, spec)
         if in_attempt or here.phase in (Phase.LEAVING, Phase.RESERVED):
-            return []  # it starts when what is here has gone
+            return []  # starts once the current instance is gone
         return self._destroy(here)
 
     def _start_again(self, here: Vm | None, vm: VmName, epoch: Epoch, spec: VmSpec) -> Outcome:
         if here is not None and here.epoch == epoch and here.phase is Phase.HERE:
             return [*self._go_on(here, spec), self._is_here(here)]
         if here is not None and here.epoch == epoch and here.phase is Phase.CREATING:
-            return []  # it will be told when it is there
+            return []  # reported once it is created
         then = self._then.get(vm)
         if isinstance(then, tuple) and then[0] == epoch:
             return []
         if isinstance(then, Stopped) and then.epoch == epoch:
-            return []  # its guest may still run: that it has stopped is told when it is gone
-        return [self._gone(vm, epoch, f"{vm} ran here under epoch {epoch} and is gone.")]
+            return []  # the guest may still be running; the stop is reported once it is gone
+        return [
+            self._gone(
+                vm, epoch, f"{vm} already ran on this node at epoch {epoch} and has stopped."
+            )
+        ]
 
     def _create(self, vm: VmName, epoch: Epoch, spec: VmSpec) -> Outcome:
-        """What was saved comes back first; whether its guest may go on with that is then asked."""
+        """Create the VM. One with a saved state stays paused until the coordinator confirms."""
         holds = Hold.NONE if spec.saved is None else Hold.OPERATOR
         self.vms[vm] = Vm(vm, epoch, spec, Phase.CREATING)
         return [CreateVm(vm, epoch, spec, holds)]
 
     def _go_on(self, here: Vm, spec: VmSpec) -> Outcome:
-        """It is written that the saved state is used: the guest may go on, and no other will."""
+        """Resume a restored guest once the coordinator has recorded its saved state as consumed."""
         if here.spec.saved is None or spec.saved is not None:
             return []
         used, here.spec = here.spec, spec
@@ -161,14 +165,14 @@ class Vms:
         return Started(here.vm, here.epoch)
 
     def _gone(self, vm: VmName, epoch: Epoch, reason: str) -> Stopped:
-        """What was saved did not fail, however often that is told."""
+        """Build the stop report. A saved VM is never reported as failed, even on a repeat."""
         is_saved = self._saved.get(vm) == epoch
         return Stopped(vm, epoch, "" if is_saved else reason, is_saved)
 
     def stop(self, vm: VmName, epoch: Epoch, reason: str = "") -> Outcome:
-        """Stop what is here under `epoch` or an older one, and say so in any case.
+        """Stop the VM if it is here at `epoch` or older, and report the stop in any case.
 
-        With a `reason` it ends as a failure, whichever way it would have ended.
+        With a `reason` the stop is reported as a failure.
         """
         here = self.vms.get(vm)
         stays = here is not None and here.epoch > epoch
@@ -182,7 +186,7 @@ class Vms:
         return [] if here.phase is Phase.LEAVING else self._destroy(here)
 
     def saved(self, here: Vm) -> Outcome:
-        """Its memory is in a file, whole: it ends here."""
+        """Stop a VM whose memory has been saved completely."""
         self._saved[here.vm] = here.epoch
         return self.stop(here.vm, here.epoch)
 
@@ -190,18 +194,18 @@ class Vms:
         here.phase, here.running = Phase.LEAVING, False
         return [DestroyVm(here.vm)]
 
-    # ---- what attempts do with VMs
+    # ---- changes made by migrations
 
     def reserve(self, vm: VmName, epoch: Epoch, spec: VmSpec) -> None:
-        """Keep a place for what an attempt brings; it is not this node's before the commit."""
-        assert vm not in self.vms, f"{vm} is here already"
+        """Register an incoming VM. This node does not own it until the commit."""
+        assert vm not in self.vms, f"{vm} is already on this node"
         self.see(vm, epoch)
         self.vms[vm] = Vm(vm, epoch, spec, Phase.RESERVED, Hold.ATTEMPT)
 
     def carry(self, action: SetHolds | DestroyVm) -> Outcome:
-        """Keep the books of what an attempt does to its VM, and say what follows from it.
+        """Record a migration's action on its VM, and return any follow-up actions.
 
-        When the attempt's hold goes the VM is this node's, under the epoch that the decision named.
+        When the migration's hold is released, this node owns the VM at the epoch from the decision.
         """
         here = self.vms.get(action.vm)
         if here is None:
@@ -219,11 +223,11 @@ class Vms:
         if not isinstance(then, tuple):
             return []
         if then[0] > action.epoch:
-            return self._destroy(here)  # it shall start anew under a newer epoch
-        del self._then[action.vm]  # the attempt's end has brought what was to be started
+            return self._destroy(here)  # a start at a newer epoch is pending
+        del self._then[action.vm]  # the migration has fulfilled the pending start
         return []
 
-    # ---- what happens to VMs
+    # ---- events from the I/O layer
 
     def created(self, vm: VmName) -> Outcome:
         here = self.vms.get(vm)
@@ -231,22 +235,22 @@ class Vms:
             return []
         here.phase = Phase.HERE
         if here.spec.saved is not None:
-            here.holds = held(here.holds, Hold.OPERATOR)  # as it was created
+            here.holds = held(here.holds, Hold.OPERATOR)  # matches `_create`
         return [self._is_here(here)]
 
     def failed(self, vm: VmName, reason: str) -> Outcome:
-        """Worker and memory are gone by themselves. Of what leaves anyway only the end is heard."""
+        """Handle the unexpected loss of a VM's worker. Ignored if it is already being destroyed."""
         here = self.vms.get(vm)
         if here is None or here.phase is Phase.LEAVING:
             return []
         del self.vms[vm]
         if (follows := self._follow(vm)) is not None:
             return follows
-        # What an attempt was still filling is the attempt's to tell.
+        # The failure of an incoming VM is reported by its migration.
         return [] if here.phase is Phase.RESERVED else [Stopped(vm, here.epoch, reason)]
 
     def destroyed(self, vm: VmName) -> Outcome:
-        """Worker and memory are gone on order; what was put off until then follows."""
+        """Handle the completion of `DestroyVm`, and run the deferred start or stop report."""
         here = self.vms.get(vm)
         if here is None or here.phase is not Phase.LEAVING:
             return []
@@ -276,12 +280,13 @@ class Vms:
             here.running = True
 
     def disk_turned(self, event: DiskTurn, moves: bool = False) -> Outcome:
-        """A guest stands still while its disk does not answer: it sees a delay, and no error. Of a
-        disk that never will again it is the end, once no attempt `moves` it any more.
+        """Pause the guest while its disk is unresponsive, so that it sees a delay but no error.
+
+        If the disk is lost for good, the VM fails, but not while it `is_migrating`.
         """
         here, stuck = self.vms.get(event.vm), not isinstance(event, DiskFlows)
         if isinstance(event, DiskRefused):
-            text = f"A request ({event.deed}) was refused: the guest stands for an attempt."
+            text = f"Refused a disk request ({event.deed}): the guest is paused for migration."
             told = reports.request_refused(event.vm, event.epoch, event.deed)
             return [Log("error", text, event.vm), told]
         if isinstance(event, DiskGone) and here and here.phase is Phase.HERE and not moves:
@@ -289,21 +294,22 @@ class Vms:
         if here is None or here.phase is not Phase.HERE or (Hold.FAULT in here.holds) == stuck:
             return []
         here.holds = (held if stuck else released)(here.holds, Hold.FAULT)
-        text = "The disk answers again: the guest goes on."
+        text = "The disk is responding again; the guest resumes."
         if not isinstance(event, DiskFlows):
-            text = f"The disk does not answer, and the guest waits: {event.reason}"
+            text = f"The disk is not responding; the guest is paused: {event.reason}"
         note = Log("warning" if stuck else "info", text, event.vm)
         return [note, SetHolds(event.vm, here.epoch, here.holds)]
 
     def _disk_gone(self, here: Vm, reason: str) -> Outcome:
-        """It ends as a failure, so that its group starts it again or elsewhere."""
-        reason = f"its disk is lost here: {reason}"
+        """Fail the VM, so that its group restarts it here or on another node."""
+        reason = f"this node lost access to its disk: {reason}"
         self._then.setdefault(here.vm, Stopped(here.vm, here.epoch, reason))
-        return [Log("error", f"The guest is ended: {reason}", here.vm), *self._destroy(here)]
+        return [Log("error", f"The guest was stopped: {reason}", here.vm), *self._destroy(here)]
 
     def lose(self, vm: VmName, epoch: Epoch, reason: str) -> Outcome:
-        """Its memory is lost: it ends as a failure, so that its group starts it again or
-        elsewhere. It may be this node's under `epoch` without ever having run here.
+        """Fail a VM whose memory is lost, so that its group restarts it here or on another node.
+
+        This node may own it at `epoch` even though it never ran here.
         """
         here = self.vms.get(vm)
         if here is None or here.phase not in (Phase.HERE, Phase.RESERVED):
@@ -312,7 +318,7 @@ class Vms:
             return []
         self.see(vm, epoch)
         self._then.setdefault(vm, Stopped(vm, epoch, reason))
-        return [Log("error", f"The guest is ended: {reason}", vm), *self._destroy(here)]
+        return [Log("error", f"The guest was stopped: {reason}", vm), *self._destroy(here)]
 
     def observed(self, event: GuestObserved | ImagesKept) -> Outcome:
         if isinstance(event, ImagesKept):
@@ -325,7 +331,7 @@ class Vms:
     # ---- reports
 
     def reports(self, has_lease: bool) -> tuple[VmReport, ...]:
-        """What this node has and may call its own; what an attempt is still filling is not."""
+        """Report the VMs that this node owns, which excludes incoming migrations."""
         return tuple(
             VmReport(
                 here.vm,

@@ -1,5 +1,6 @@
-"""Saving a VM: its guest stands, its pages go into a file, and only then the VM ends here. Whatever
-fails before that leaves the guest as it was.
+"""Saves a VM: pause the guest, write its memory to a file, then stop it.
+
+If anything fails before the file is complete, the guest resumes unchanged.
 """
 
 from agent.actions import Log, SetHolds
@@ -13,14 +14,14 @@ from protocol.names import Hold
 
 
 def told(vms: Vms, order: SaveVm | DropState, moves: bool) -> Outcome:
-    """`moves`: an attempt decides about the VM."""
+    """Handle an order to save a VM or to delete its saved state."""
     here = vms.vms.get(order.vm)
     if isinstance(order, DropState):
         return [] if here is not None else [RemoveState(order.vm, order.spec)]
     if here is None or here.epoch != order.epoch or here.phase in (Phase.CREATING, Phase.LEAVING):
         return vms.stop(order.vm, order.epoch)
     if here.spec.saved is not None:
-        return vms.stop(order.vm, order.epoch)  # its guest has not gone on: the file still counts
+        return vms.stop(order.vm, order.epoch)  # never resumed, so the saved file is still valid
     if here.saving is not None:
         return []
     if why := _why_not(here, moves):
@@ -31,12 +32,12 @@ def told(vms: Vms, order: SaveVm | DropState, moves: bool) -> Outcome:
 
 def _why_not(here: Vm, moves: bool) -> str:
     if moves or here.phase is not Phase.HERE:
-        return "a migration decides about it"
-    return "its disk does not answer" if Hold.FAULT in here.holds else ""
+        return "it is being migrated"
+    return "its disk is not responding" if Hold.FAULT in here.holds else ""
 
 
 def stands(vms: Vms, event: GuestPaused | GuestSettled) -> Outcome:
-    """The guest stands; what its disk has still to answer belongs into its pages."""
+    """Start writing once the guest is paused and all its disk replies are in its memory."""
     here = vms.vms.get(event.vm)
     if here is None or here.saving is not Saving.PAUSING or here.phase is not Phase.HERE:
         return []
@@ -49,10 +50,10 @@ def stands(vms: Vms, event: GuestPaused | GuestSettled) -> Outcome:
 def happened(vms: Vms, event: SaveEvent) -> Outcome:
     here = vms.vms.get(event.vm)
     if here is None or here.saving is not Saving.WRITING or here.phase is not Phase.HERE:
-        return []  # the VM was ended meanwhile, for another reason
+        return []  # the VM was stopped for another reason in the meantime
     if isinstance(event, StateWritten):
         return vms.saved(here)
     here.saving, here.holds = None, released(here.holds, Hold.OPERATOR)
-    note = Log("error", f"It was not saved, and its guest goes on: {event.reason}", here.vm)
+    note = Log("error", f"Saving failed; the guest resumes: {event.reason}", here.vm)
     goes_on = SetHolds(here.vm, here.epoch, here.holds)
     return [note, goes_on, not_saved(here.vm, here.epoch, event.reason)]

@@ -1,4 +1,4 @@
-"""Saving a VM and going on with what was saved: what its core wants done and hears of it."""
+"""Actions and events for saving a VM's memory."""
 
 import enum
 from dataclasses import dataclass
@@ -7,16 +7,17 @@ from protocol.names import Epoch, VmName, VmSpec
 
 
 class Saving(enum.Enum):
-    """How far a VM is on its way into a file."""
+    """The phase of a save."""
 
-    PAUSING = "its guest is to stand, and its disk to answer all"
+    PAUSING = "waiting for the guest to pause and its disk I/O to complete"
     WRITING = "its pages are being written"
 
 
 @dataclass(frozen=True, slots=True)
 class WriteState:
-    """Write the pages of a guest that stands, and last what tells that they are whole. Ends in
-    StateWritten or StateNotWritten, unless the VM goes first.
+    """Write the memory of a paused guest, then the metadata that marks it complete.
+
+    Completes with `StateWritten` or `StateNotWritten`, unless the VM is destroyed first.
     """
 
     vm: VmName
@@ -25,7 +26,7 @@ class WriteState:
 
 @dataclass(frozen=True, slots=True)
 class RemoveState:
-    """Remove the file of the saved state that `spec` names; nobody waits for that."""
+    """Delete the saved state that `spec` names. There is no completion event."""
 
     vm: VmName
     spec: VmSpec
@@ -33,14 +34,14 @@ class RemoveState:
 
 @dataclass(frozen=True, slots=True)
 class StateWritten:
-    """All pages are in a file, on stable storage."""
+    """The saved state is complete and on stable storage."""
 
     vm: VmName
 
 
 @dataclass(frozen=True, slots=True)
 class StateNotWritten:
-    """They are not, and what there is of the file tells nobody that it is one."""
+    """The save failed. A partial file has no metadata and is never taken for a saved state."""
 
     vm: VmName
     reason: str

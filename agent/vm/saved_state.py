@@ -1,4 +1,4 @@
-"""The saved state of a VM: where its file is, and what tells that it is whole."""
+"""The file layout and metadata of a VM's saved state."""
 
 import json
 
@@ -7,17 +7,17 @@ from protocol.names import Epoch, VmName, VmSpec
 
 
 def state_folder(vm: VmName) -> str:
-    """In the VM's own folder, wherever that is."""
+    """Return the saved state's folder, inside the VM's folder."""
     return f"/{vm}/saved"
 
 
 def memory_path(vm: VmName) -> str:
-    """A virtual disk with the pages in their order; page 0 has the guest's registers."""
+    """Return the path of the VHD with the pages in order. Page 0 holds the guest's registers."""
     return f"{state_folder(vm)}/memory.vhd"
 
 
 def description_path(vm: VmName) -> str:
-    """Written last: memory without it was not written to its end."""
+    """Return the path of the metadata. It is written last and marks the state as complete."""
     return f"{state_folder(vm)}/state.json"
 
 
@@ -27,16 +27,19 @@ def description(spec: VmSpec, epoch: Epoch, digest: bytes) -> str:
 
 
 def digest_in(found: str | None, vm: VmName, spec: VmSpec) -> bytes:
-    """What the pages must come to; `Refused` if `found` is not what was saved of this VM last."""
+    """Return the expected memory digest from the metadata `text`.
+
+    Raises `Refused` if it is missing, damaged or not from this VM's last save.
+    """
     assert spec.saved is not None, vm
     if not found:
-        raise Refused(f"There is no saved state of {vm} that was written to its end.")
+        raise Refused(f"The saved state of {vm} is missing or incomplete.")
     try:
         said = json.loads(found)
         named = said["epoch"], said["seed"], said["memory_bytes"]
         digest = bytes.fromhex(said["digest"])
     except (ValueError, KeyError, TypeError) as error:
-        raise Refused(f"What tells of the saved state of {vm} is damaged: {error!r}.") from error
+        raise Refused(f"The saved state of {vm} has damaged metadata: {error!r}.") from error
     if named != (spec.saved.epoch, spec.seed, spec.memory_bytes):
-        raise Refused(f"The saved state that is there is not the one that {vm} left last.")
+        raise Refused(f"The saved state on disk is not from the last save of {vm}.")
     return digest

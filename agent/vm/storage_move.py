@@ -1,8 +1,8 @@
-"""The files of a VM on their way to another volume, as the node sees it that runs the VM.
+"""The state machine of a storage migration, on the node that runs the VM.
 
-The store decides which of the two places counts. Until the node has given its consent it may leave
-the new place by itself; from then on no write is answered that is not stable in both, and only the
-decision ends that.
+It is a two-phase commit in which the store decides between the old and the new location. The node
+may abandon the new location until it has reported `StorageMirrored`. From then on it acknowledges
+only writes that are durable in both, until the decision arrives.
 """
 
 from dataclasses import dataclass, replace
@@ -17,7 +17,7 @@ from protocol.names import Epoch, VmName
 
 @dataclass(frozen=True, slots=True)
 class Copying:
-    """What the old place has is what counts; writes go to both."""
+    """The old location is authoritative, and writes go to both."""
 
     order: MoveStorage
     copied_bytes: int = 0
@@ -26,7 +26,7 @@ class Copying:
 
 @dataclass(frozen=True, slots=True)
 class Mirrored:
-    """Both places have everything: either may be the one. `trouble`: the new one lags behind."""
+    """Both locations are complete, so either can be chosen. `error` is set if the new one lags."""
 
     order: MoveStorage
     trouble: str = ""
@@ -34,9 +34,7 @@ class Mirrored:
 
 @dataclass(frozen=True, slots=True)
 class Failed:
-    """The new place was left, and no consent was given: that it does not count is all there is to
-    decide.
-    """
+    """The new location was abandoned before the prepare vote. The move can only be aborted."""
 
     order: MoveStorage
     reason: str
@@ -48,19 +46,19 @@ Done = MirrorStorage | LeaveMirror | SwitchStorage | Log | Said
 
 @dataclass(frozen=True, slots=True)
 class Asked:
-    """A leader may not have heard what was said last."""
+    """Repeat the current report, for a leader that may have missed it."""
 
 
 MoveEvent = MoveStorage | StorageDecided | StorageCopied | StorageStands | MirrorFailed | Asked
 
 
 def step(state: State | None, event: MoveEvent) -> tuple[State | None, tuple[Done, ...]]:
-    """The whole life of a move on its node. None: no move is under way."""
+    """Return the next state and the actions for `event`. None means no move is in progress."""
     match state, event:
         case None, MoveStorage():
             return _begun(event)
         case ((Copying() | Failed()), MoveStorage(move=move)) if move > state.order.move:
-            fresh, done = _begun(event)  # the store has decided about the one before
+            fresh, done = _begun(event)  # the previous move has been decided
             return fresh, (*_left(state), *done)
         case ((Copying() | Mirrored() | Failed()), MoveStorage() | Asked()):
             return state, _said(state)
@@ -78,10 +76,10 @@ def step(state: State | None, event: MoveEvent) -> tuple[State | None, tuple[Don
         case Mirrored(order), StorageDecided(switched=True):
             return None, (SwitchStorage(order.vm, order.move, order.spec), _ended(event))
         case ((Copying() | Failed()), StorageDecided(switched=True)):
-            text = f"Storage move {event.move} was switched, and this node gave no consent to it."
+            text = f"Storage move {event.move} was committed before this node had mirrored it."
             return state, (Log("error", text, event.vm),)
 
-        # What the edge says of a move that is over says nothing.
+        # Ignore I/O events from moves that have ended.
         case None, StorageCopied() | StorageStands() | MirrorFailed():
             return None, ()
         case (
@@ -105,18 +103,18 @@ def step(state: State | None, event: MoveEvent) -> tuple[State | None, tuple[Don
             return state, ()
         case Failed(), MirrorFailed():
             return state, ()
-    raise AssertionError(f"{type(event).__name__} came to {type(state).__name__}")
+    raise AssertionError(f"unexpected {type(event).__name__} in state {type(state).__name__}")
 
 
 def absent(order: MoveStorage | StorageDecided) -> tuple[Done, ...]:
-    """The VM does not run here under that epoch, so nothing of it moves."""
+    """Answer an order for a VM that does not run here at the order's epoch."""
     if isinstance(order, StorageDecided):
         return (_ended(order),)
-    return refused(order, f"{order.vm} does not run here under epoch {order.epoch}.")
+    return refused(order, f"{order.vm} is not running on this node at epoch {order.epoch}.")
 
 
 def refused(order: MoveStorage, reason: str) -> tuple[Done, ...]:
-    """The move does not begin, and why."""
+    """Report that the move cannot start."""
     return (_failed(order, reason),)
 
 

@@ -1,4 +1,4 @@
-"""Moves of storage among the VMs of a node: whose they are, and what follows for the VM."""
+"""Routes storage migration orders and events to the state machine of each VM."""
 
 from agent.actions import SwitchStorage
 from agent.events import MirrorEvent
@@ -13,8 +13,8 @@ def told(vms: Vms, order: MoveOrder) -> Outcome:
         return [*absent(order)]
     if isinstance(order, MoveStorage) and here.move is None:
         both = sorted(set(order.spec.volumes) & set(here.spec.volumes))
-        if both:  # the files of a VM are never copied over themselves
-            return [*refused(order, f"Files of {order.vm} lie on {both[0]} already.")]
+        if both:  # never copy a VM's files onto themselves
+            return [*refused(order, f"{order.vm} already has files on {both[0]}.")]
     return _fed(here, order)
 
 
@@ -24,7 +24,7 @@ def happened(vms: Vms, event: MirrorEvent) -> Outcome:
 
 
 def again(vms: Vms) -> Outcome:
-    """For a leader that may have missed something."""
+    """Repeat the report of every move, for a leader that may have missed one."""
     return [said for _, here in sorted(vms.vms.items()) for said in _fed(here, Asked())]
 
 

@@ -1,17 +1,19 @@
-"""When a throttled guest may run: of each short period the share that it keeps, counted exactly.
+"""CPU throttling of a guest by a duty cycle.
 
-A step of a guest cannot be cut short. What it takes too much is taken off what follows, and what
-it waits too long is given back, so that over many periods the share is right to the microsecond.
+A guest step cannot be interrupted. Overruns and oversleeping are carried over to later periods, so
+the long-run share is accurate to the microsecond.
 """
 
 PERIOD_S = 0.01
 _SLEPT_MAX_S = 2 * PERIOD_S
-"""Of a longer gap nobody knows who had the processor: it does not count as the guest's."""
+"""Longer gaps are capped, since the guest may not have had the CPU during them."""
 
 
 class Turns:
-    """Opens and closes. While it is open `credit_s` falls by what the guest loses of that time, and
-    while it is closed it grows by what the guest keeps.
+    """A credit-based gate that alternates between running the guest (open) and pausing it.
+
+    While it is open, credit falls by the throttled share of the elapsed time. While it is closed,
+    credit grows by the remaining share.
     """
 
     def __init__(self, now_ns: int) -> None:
@@ -22,8 +24,9 @@ class Turns:
         self._full_s = 0.0
 
     def passed(self, now_ns: int, share: float) -> float:
-        """Go on to `now_ns` with a guest that loses `share` of its time. Returns how much of the
-        time since the last look was the guest's own, in seconds.
+        """Advance to `now_ns`, with `share` of the guest's time throttled.
+
+        Returns the seconds since the last call during which the guest was allowed to run.
         """
         elapsed_s = min((now_ns - self._last_ns) / 1e9, _SLEPT_MAX_S)
         self._last_ns = now_ns
@@ -43,7 +46,7 @@ class Turns:
 
     @property
     def opens_in_s(self) -> float:
-        """How long a closed one stays so."""
+        """Seconds until the gate opens, or 0 if it is open."""
         if self.is_open:
             return 0.0
         return (self._full_s - self._credit_s) / (1 - self._share)

@@ -256,7 +256,7 @@ def test_a_guest_whose_disk_is_lost_is_ended_and_told_as_failed() -> None:
     assert destroy == DestroyVm(VM)
     (stopped,) = said([*core.handle(VmDestroyed(VM), 0.0)])
     assert isinstance(stopped, VmStopped)
-    assert stopped.reason == "its disk is lost here: The registration was preempted."
+    assert stopped.reason == "this node lost access to its disk: The registration was preempted."
 
 
 def test_a_migration_decides_about_a_guest_whose_disk_is_lost() -> None:

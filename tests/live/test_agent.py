@@ -86,7 +86,7 @@ def words(state: Path, **changed: str) -> list[str]:
 @pytest.mark.parametrize(
     ("kind", "option", "says"),
     [
-        (socket.SOCK_DGRAM, "heartbeat_port", "cannot hear heartbeats on"),
+        (socket.SOCK_DGRAM, "heartbeat_port", "cannot listen for heartbeats on"),
         (socket.SOCK_STREAM, "migration_port", "cannot listen for migrations on"),
     ],
 )

@@ -261,7 +261,7 @@ async def test_a_guest_whose_registers_never_came_ends_and_says_why(node: Node) 
     worker.set_holds(Hold.NONE)
     await soon(worker.destroyed())
 
-    assert "ended with status 1: Page 0 holds no registers of a wave guest." in node.deaths[0]
+    assert "exited with status 1: Page 0 does not contain the registers of a wave" in node.deaths[0]
     with pytest.raises(WorkerDied):
         await soon(worker.resumed())
 
@@ -333,7 +333,7 @@ async def test_workers_end_with_their_warm_parent(node: Node) -> None:
         await soon(worker.destroyed())
     await until_gone(*(worker.pid for worker in workers if worker.pid))
     assert len(node.deaths) == 2
-    assert "lost with the warm parent" in node.deaths[0]
+    assert "the fork server exited" in node.deaths[0]
 
 
 async def test_a_worker_can_be_ended_before_the_loss_of_the_warm_parent_is_seen(node: Node) -> None:
@@ -388,4 +388,4 @@ async def test_workers_of_a_closed_warm_parent_are_gone(node: Node) -> None:
 
     await soon(worker.destroyed())
     await until_gone(worker.pid)
-    assert "lost with the warm parent" in node.deaths[0]
+    assert "the fork server exited" in node.deaths[0]

@@ -1,7 +1,7 @@
-"""Watches what a guest writes, beside everything else: a window begins when the pages are
-protected, and each look adds the pages written since.
+"""Samples a guest's writes in the background.
 
-A migration of the VM has the tracker to itself: it ends every watch before it begins to use it.
+A window starts when the pages are write-protected, and each dirty scan adds the pages written
+since. A migration needs exclusive use of the dirty tracker, so it stops all samplers first.
 """
 
 import asyncio
@@ -36,7 +36,7 @@ PROBE_PARTS = 8
 
 
 class Sampler:
-    """Carries out SampleWrites."""
+    """Executes `SampleWrites` actions."""
 
     def __init__(
         self,
@@ -49,10 +49,10 @@ class Sampler:
         self._spawn = spawn
 
     def sample(self, action: SampleWrites) -> None:
-        """Ends in Answered."""
+        """Start sampling. The reply is delivered to the core as an event."""
         vm = self._vms.get(action.order.vm)
         if vm is None or vm.is_ending or vm.memory is None or vm.worker is None:
-            gone = sampling.refused(action.order, f"{action.order.vm} is gone from this node.")
+            gone = sampling.refused(action.order, f"{action.order.vm} is no longer on this node.")
             self._feed(Answered(gone))
             return
         watch = Watch()
@@ -71,13 +71,13 @@ class Sampler:
             told = await asyncio.to_thread(sampling.answer, action, sample, seen.cost_s)
         except ClusterError as error:
             told = sampling.refused(order, error.message)
-        except OSError as error:  # a worker that dies takes its page table along
-            reason = f"The writes of {order.vm} cannot be found: {error.strerror}."
+        except OSError as error:  # e.g. the worker died, and its page table with it
+            reason = f"Cannot track the writes of {order.vm}: {error.strerror}."
             told = sampling.refused(order, reason)
         self._feed(Answered(told))
 
     async def _probe(self, vm: Vm, seen: Looks, travel: MigrationOptions) -> Sample:
-        """What its pages are like, from some of them. Memory that is going is not looked at."""
+        """Add the page content statistics. Returns an empty sample if the memory is unavailable."""
         windows, memory = seen.windows(), vm.memory
         if vm.is_ending or vm.lacks_pages or memory is None:
             return Sample((), 0)
@@ -89,13 +89,13 @@ class Sampler:
 
 
 async def look(vm: Vm, longest_s: float, stop: asyncio.Event) -> Looks:
-    """Several passes, each with looks at ever later moments, until all are made or `stop`."""
-    assert vm.worker is not None, "a guest that is watched has a worker"
+    """Run the sampling passes, each with scans at increasing intervals, until done or `stop`."""
+    assert vm.worker is not None, "sampling needs a worker"
     seen = Looks()
     if (tracker := vm.worker.tracker()).name == "idle":
         return Looks({1.0: [(1.0, 0)]})
     try:
-        await _timed(tracker.begin, seen)  # the first look finds what was ever written
+        await _timed(tracker.begin, seen)  # the first scan returns every page ever written
         for until_s in passes_s(longest_s):
             if stop.is_set():
                 break
@@ -124,7 +124,7 @@ async def _pass(tracker: DirtyTracker, until_s: float, stop: asyncio.Event, seen
 
 
 async def _timed(call: Callable[[], Found], seen: Looks) -> tuple[float, Found]:
-    """When the look was, on average over the pages, and what it found."""
+    """Run a scan in a thread, and return the midpoint of its duration and its result."""
 
     def timed() -> tuple[float, float, Found]:
         began_s = boottime()
@@ -137,12 +137,14 @@ async def _timed(call: Callable[[], Found], seen: Looks) -> tuple[float, Found]:
 
 
 def probe(memory: VmMemory, travel: MigrationOptions) -> tuple[float, float, float]:
-    """The share of zero pages among some groups of neighbours; what compressing leaves of the
-    others, and how many bytes a second one thread compresses.
+    """Examine some groups of adjacent pages.
+
+    Returns the fraction of zero pages, the compressed size of the others as a fraction, and the
+    compression throughput of one thread in bytes/s.
     """
     starts = distinct(np.linspace(0, max(0, memory.pages - GROUP_PAGES), PROBE_GROUPS).astype(int))
     pages = np.concatenate([np.arange(at, min(at + GROUP_PAGES, memory.pages)) for at in starts])
-    # Never all of them at once: the first pass takes its buffers at the same moment.
+    # Copy in parts to limit peak memory: the first round allocates its buffers at the same time.
     parts = np.array_split(pages, PROBE_PARTS)
     full = np.concatenate([part[memory.array[part].any(axis=1)] for part in parts])
     zero_share = 1 - len(full) / len(pages)

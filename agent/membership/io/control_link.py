@@ -1,8 +1,7 @@
-"""The control link: one connection, to the coordinator that leads.
+"""The control link: the agent's single connection to the leading coordinator.
 
-Addresses are tried in turn: those of other coordinators, and the same one's on other networks. A
-coordinator that follows turns the agent away; one that is frozen is silent. Both are left for the
-next at once.
+It cycles through all coordinator addresses on all networks. It moves on when a follower rejects the
+agent or a frozen coordinator times out.
 """
 
 import asyncio
@@ -23,12 +22,12 @@ LOOK_EVERY_S = 2.5
 
 
 class ControlLink:
-    """Keeps connecting, says what the core wants said, and tells it what the coordinator says."""
+    """Keeps a connection to the leader, and relays messages between it and the agent core."""
 
     def __init__(
         self, addresses: Sequence[tuple[str, str, int]], feed: Callable[[Event], None]
     ) -> None:
-        """`addresses`: own address on the network, the coordinator's there, its port."""
+        """Each of `addresses` is (local address, coordinator address, coordinator port)."""
         self._addresses = addresses
         self._feed = feed
         self._log = Log(part="control-link")
@@ -38,7 +37,7 @@ class ControlLink:
         self._search = Search(len(addresses), several)
 
     async def run(self) -> None:
-        """Connect for ever, from address to address; ends only by being cancelled."""
+        """Connect and reconnect until cancelled."""
         search = self._search
         for local, host, port in itertools.cycle(self._addresses):
             try:
@@ -60,7 +59,10 @@ class ControlLink:
             await asyncio.sleep(pause_s)
 
     def tell(self, message: FromAgent) -> None:
-        """Say it if the link stands; the core hears of a link that goes."""
+        """Send `message`, or drop it if the link is down.
+
+        The core learns of that from `LinkDown`.
+        """
         if self._outbox is None:
             return
         self._search.said(message)
@@ -70,11 +72,11 @@ class ControlLink:
             self._outbox.say(message)
 
     def hang_up(self) -> None:
-        """End this connection at once, whatever still waits; the next one begins with a Hello."""
+        """Close the connection, dropping queued messages. The next one starts with a Hello."""
         self._hung_up.set()
 
     async def _talk(self, link: Link) -> str:
-        """Until the link ends; says why it did."""
+        """Run the connection until it ends, and return the reason."""
         outbox: Outbox[FromAgent] = Outbox(link)
         self._outbox = outbox
         self._hung_up.clear()
@@ -102,9 +104,7 @@ class ControlLink:
         try:
             async for message in link:
                 if not isinstance(message, get_args(ToAgent)):
-                    return (
-                        f"the coordinator said {type(message).__name__}, which is not for an agent"
-                    )
+                    return f"unexpected {type(message).__name__} from the coordinator"
                 self._search.heard(message, asyncio.get_running_loop().time())
                 self._feed(MessageReceived(message))
         except (PeerUnreachable, ProtocolError) as error:
@@ -112,20 +112,20 @@ class ControlLink:
         return "the coordinator closed the link"
 
     async def _until_silent(self) -> str:
-        """What is heard meanwhile puts the end off, so it is looked at again when it has come."""
+        """Return once the coordinator times out. Each received message extends the deadline."""
         loop = asyncio.get_running_loop()
         while (left_s := self._search.silent_at - loop.time()) > 0:  # noqa: ASYNC110
             await asyncio.sleep(min(left_s, LOOK_EVERY_S))
         self._search.fell_silent()
-        return f"the coordinator has said nothing for {self._search.silence_s:g} s"
+        return f"no message from the coordinator for {self._search.silence_s:g} s"
 
     async def _say(self, outbox: Outbox[FromAgent]) -> str:
         try:
             await outbox.sent()
-        except (PeerUnreachable, ProtocolError) as error:  # the second: more than a frame can hold
+        except (PeerUnreachable, ProtocolError) as error:  # ProtocolError: oversized message
             return str(error)
-        return "there is nothing more to say"
+        return "the send queue was closed"
 
     async def _hang(self) -> str:
         await self._hung_up.wait()
-        return "this node hung up"
+        return "this node closed the link"

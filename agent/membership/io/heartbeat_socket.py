@@ -1,5 +1,6 @@
-"""Heartbeats as datagrams: one UDP socket on each of the node's networks. Echoes take the same way,
-so they find what heartbeats would find.
+"""UDP heartbeat sockets, one per network.
+
+Validation echoes use the same sockets, so they test the path that heartbeats take.
 """
 
 import asyncio
@@ -20,11 +21,11 @@ from protocol.names import NetworkName
 Received = Callable[[NetworkName, HeartbeatMessage], None]
 
 _EXPEDITED = 0xB8
-"""The DSCP value EF as TOS byte: heartbeats before pages, wherever the network listens to it."""
+"""DSCP EF as a TOS byte. Prioritises heartbeats over migration traffic where networks honour it."""
 
 
 _LOG_BUFFER_BYTES = 1 << 16
-"""The log of beats is written in large pieces, so that it does not delay what it measures."""
+"""The heartbeat log is buffered heavily, so that writing it does not distort the timings."""
 
 
 class _Ear(asyncio.DatagramProtocol):
@@ -48,7 +49,7 @@ class _Ear(asyncio.DatagramProtocol):
         try:
             message = decode(data)
         except ProtocolError:
-            return  # hostile or broken: a heartbeat that cannot be read was not heard
+            return  # treat a malformed datagram as lost
         if self._log is not None and isinstance(message, Heartbeat):
             now_s = machine_clock.boottime()
             self._log.write(f"{now_s:.6f} {self._network} {message.sender}\n")
@@ -60,13 +61,13 @@ class _Ear(asyncio.DatagramProtocol):
             self._echoed(message.number)
 
     def error_received(self, _exc: Exception) -> None:
-        """A peer that is not there (ICMP) is a silent peer."""
+        """Ignore ICMP errors. An unreachable peer is detected by missed heartbeats."""
 
 
 class Beats:
-    """Sends and hears heartbeats. The same port on all networks: the first one taken decides.
+    """Sends and receives heartbeats. All networks use the port that was bound first.
 
-    With `log` each arrival of a heartbeat is a line there: when, on which network, from whom.
+    With `log`, each received heartbeat is logged as a line with time, network and sender.
     """
 
     def __init__(self, received: Received, log: Path | None = None) -> None:
@@ -89,8 +90,8 @@ class Beats:
             except OSError as error:
                 sock.close()
                 raise Refused(
-                    f"cannot hear heartbeats on {address} UDP port {self.port}: {error.strerror}; "
-                    "end what uses it or choose another --heartbeat-port"
+                    f"cannot listen for heartbeats on {address} UDP port {self.port}: "
+                    f"{error.strerror}; free the port or choose another --heartbeat-port"
                 ) from error
             self.port = sock.getsockname()[1]
             self._transports[network], _ = await loop.create_datagram_endpoint(
@@ -103,24 +104,24 @@ class Beats:
     def send(
         self, network: NetworkName, address: str, port: int, message: Heartbeat | HeartbeatAnswer
     ) -> None:
-        """One datagram; that it arrives is nobody's promise."""
+        """Send one datagram, best effort."""
         transport = self._transports.get(network)
         if transport is None or transport.is_closing():
             return
-        # An address comes from the peer that is reached there: a wrong one is that peer's loss.
+        # The peer supplied this address. If it is invalid, only that peer is affected.
         with contextlib.suppress(OSError, ValueError, OverflowError):
             transport.sendto(encode(message), (address, port))
 
     async def echo(
         self, network: NetworkName, address: str, port: int, within_s: float
     ) -> float | None:
-        """How long a datagram takes there and back; None if it does not come back in time."""
+        """Return the round-trip time of a datagram in seconds, or None on timeout or error."""
         transport = self._transports.get(network)
         if transport is None or transport.is_closing():
             return None
         number, answer = next(self._numbers), asyncio.get_running_loop().create_future()
         self._echoes[number] = answer
-        begun_s = time.perf_counter()  # the loop's own clock counts whole ms
+        begun_s = time.perf_counter()  # the loop's clock has only 1 ms resolution
         try:
             transport.sendto(encode(Echo(number)), (address, port))
             async with asyncio.timeout(within_s):

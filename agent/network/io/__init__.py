@@ -1,0 +1,5 @@
+"""The two kinds of VM network adapter, used by the VM worker.
+
+adapter.py is a macvlan interface, built on netlink.py and tcp_repair.py. proxy_adapter.py is a
+tunnel to the lab's relay.
+"""

@@ -1,10 +1,9 @@
-"""The network adapter of one VM: an interface of its own on its node's network, in a namespace that
-only the VM's worker has, with the VM's address and its TCP connections.
+"""A VM's network adapter: a macvlan interface in the worker's private network namespace.
 
-It is plugged in only while the guest may run. So no two nodes answer at one address, and what is
-lost with a worker is gone from the network, too. When it is pulled out the connections are written
-into the VM's pages, with which they travel; the worker that the guest goes on in takes them from
-there, unless it still has them itself.
+The interface is up only while the guest may run, so two nodes never answer at the same address, and
+it disappears with the worker. On disconnect, the TCP connections are checkpointed into the VM's
+memory and migrate with it. The worker that resumes the guest restores them from there, unless it
+still has the sockets.
 """
 
 import contextlib
@@ -33,7 +32,7 @@ _NAME, _INDEX = "vm", 77
 _BACKLOG = 512
 _ADDRESS_OF, _MASK_OF = 0x8915, 0x891B
 _BUSY_MAX_S = 3.0
-"""How long what is left of an earlier worker may keep the VM's adapter on this node."""
+"""How long to retry while the interface of an earlier worker on this node is still in the way."""
 
 RENEW_EVERY_S = 0.25
 ALONE_MAX_S = 3600
@@ -42,11 +41,11 @@ Store = Callable[[bytes], None]
 
 
 class Adapter:
-    """What the guest of one VM talks to its clients through. A place is one client's."""
+    """The guest's sockets on its own interface. Each client occupies one slot."""
 
     def __init__(self, address: str) -> None:
         if not address:
-            raise NotReady("The VM has no address at which its guest could answer clients.")
+            raise NotReady("The VM has no IP address on which to serve clients.")
         self._address = IPv4Address(address)
         self._mac = b"\x52\x56" + self._address.packed
         self._prefix = 32
@@ -55,26 +54,26 @@ class Adapter:
         self._raw: socket.socket | None = None
         self._frames: socket.socket | None = None
         self._listeners: dict[int, socket.socket] = {}
-        """By descriptor."""
+        """Listening sockets by file descriptor."""
 
         self._datagrams: socket.socket | None = None
         self._socks: dict[int, socket.socket] = {}
         self._places: dict[int, int] = {}
-        """By descriptor."""
+        """Slots by file descriptor."""
 
         self._ports = [0] * PLACES
         self._standing: list[Connection] = []
-        """As they were when the adapter was pulled out."""
+        """The connections as checkpointed at the last disconnect."""
 
         self._lost: list[int] = []
         self._free = list(range(PLACES - 1, -1, -1))
         self._ready = select.epoll()
         self.fd = self._ready.fileno()
 
-    # ---- for the guest
+    # ---- guest side
 
     def asking(self) -> Iterator[int]:
-        """Whose client has said something, or has gone."""
+        """Accept new clients, and yield the slots whose client has sent data or disconnected."""
         while self._lost:
             yield self._lost.pop()
         for fd, _ in self._ready.poll(0):
@@ -87,7 +86,10 @@ class Adapter:
         return self._ports[place]
 
     def hear(self, place: int, most: int) -> bytes | None:
-        """What came, None if nothing did, nothing once the client has gone."""
+        """Read from a client.
+
+        Return None if no data is available, and b"" if it has disconnected.
+        """
         if place not in self._socks:
             return b""
         try:
@@ -98,7 +100,7 @@ class Adapter:
             return b""
 
     def say(self, place: int, data: bytes) -> bool:
-        """Whether the client takes it all; one that does not is not worth waiting for."""
+        """Send without waiting for a slow client, and return whether all data was accepted."""
         try:
             return self._socks[place].send(data) == len(data)
         except OSError:
@@ -114,12 +116,12 @@ class Adapter:
             return None
         try:
             return self._datagrams.recvfrom(DATAGRAM_BYTES_MAX)
-        except OSError:  # there is none
+        except OSError:  # no datagram is waiting
             return None
 
     def send_back(self, data: bytes, peer: tuple[str, int]) -> None:
-        assert self._datagrams is not None, "something has come"
-        with contextlib.suppress(OSError):  # datagrams may be lost
+        assert self._datagrams is not None, "the adapter was never connected"
+        with contextlib.suppress(OSError):  # delivery is best effort
             self._datagrams.sendto(data, peer)
 
     def _close(self, place: int) -> None:
@@ -129,7 +131,7 @@ class Adapter:
 
     def _accept(self, listener: socket.socket) -> None:
         port = listener.getsockname()[1]
-        with contextlib.suppress(OSError):  # nobody is left at the door, or who was has gone
+        with contextlib.suppress(OSError):  # the backlog is empty, or the client has gone
             while True:
                 sock, _ = listener.accept()
                 if self._free:
@@ -144,40 +146,40 @@ class Adapter:
         self._ports[place] = port
         self._ready.register(sock, select.EPOLLIN)
 
-    # ---- for the worker
+    # ---- worker side
 
     def make(self) -> None:
-        """The interface, not plugged in. From here on this process is in its namespace."""
+        """Move this process into a new network namespace, and create the interface there, down."""
         outside = Netlink()
         try:
             parent, prefix = _wire_of(self._address)
             if ctypes.CDLL(None, use_errno=True).unshare(_CLONE_NEWNET):
                 raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
-            for which in ("all", "default"):  # it would speak as soon as it is plugged in
+            for which in ("all", "default"):  # IPv6 would send packets as soon as the link is up
                 with contextlib.suppress(OSError):
                     Path(f"/proc/sys/net/ipv6/conf/{which}/disable_ipv6").write_text("1")
-            here = os.open("/proc/self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
+            namespace_fd = os.open("/proc/self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
             try:
-                outside.add_macvlan(_NAME, _INDEX, self._mac, parent, here)
+                outside.add_macvlan(_NAME, _INDEX, self._mac, parent, namespace_fd)
             finally:
-                os.close(here)
+                os.close(namespace_fd)
             self._netlink = Netlink()
             self._netlink.set_up(LOOPBACK, True)
-            # While the plug is out the kernel must still believe that there are ways to clients.
+            # Keep clients routable while the interface is down.
             self._netlink.add_default_route(LOOPBACK)
             self._prefix = prefix
-            # Both are kept, since the kernel takes its time to close them, and hear nothing.
+            # Both are send-only and stay open, because closing them is slow in the kernel.
             self._raw = socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_RAW)
             self._frames = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, 0)
             self._frames.bind((_NAME, 0))
         except OSError as error:
-            why = f"The network adapter with {self._address} cannot be made: {error.strerror}."
+            why = f"Cannot create the network adapter for {self._address}: {error.strerror}."
             raise NotReady(why) from error
         finally:
             outside.close()
 
     def plug_in(self, stored: Callable[[], bytes], left_s: float) -> None:
-        """Go on with the connections that are here, else with those that are `stored`."""
+        """Bring the interface up, and resume the local connections or else the `stored` ones."""
         unsent = []
         self._renewed_at = 0.0
         self.live(left_s)
@@ -194,32 +196,33 @@ class Adapter:
                 self._drop(place)
 
     def live(self, left_s: float) -> None:
-        """Have the address as long as the lease lasts. The kernel takes it away by itself, so that
-        nobody answers for a worker that is frozen.
+        """Renew the address for the remaining lease time.
+
+        The kernel removes it on expiry, so that it does not keep answering for a frozen worker.
         """
         now = time.monotonic()
         if now < self._renewed_at + RENEW_EVERY_S:
             return
         self._renewed_at = now
-        assert self._netlink is not None, "it was made"
+        assert self._netlink is not None, "the interface was not created"
         seconds = min(max(1, int(left_s)), ALONE_MAX_S)
         for index, prefix in ((LOOPBACK, 32), (_INDEX, self._prefix)):
             address = IPv4Interface(f"{self._address}/{prefix}")
             self._netlink.set_address(index, address, seconds)
 
     def pull_out(self, store: Store, room_bytes: int) -> None:
-        """Nothing comes and nothing goes any more; the connections stay here, and are stored."""
+        """Take the interface down and checkpoint the connections. The sockets stay open, frozen."""
         for listener in self._listeners.values():
             self._accept(listener)
         found = {place: self._taken_out(place) for place in self._socks}
-        assert self._netlink is not None, "it was plugged in"
+        assert self._netlink is not None, "the interface was not created"
         self._netlink.set_up(_INDEX, False)
         for place, (heard, _) in list(found.items()):
             now = tcp_repair.segments_heard(self._socks[place])
             if now is None:
                 self._drop(place)
                 del found[place]
-            elif now != heard:  # its client spoke before it was told
+            elif now != heard:  # a segment arrived before the window was closed
                 found[place] = self._taken_out(place)
         self._standing = [one for _, one in found.values()]
         data, left = packed(self._standing, self._lost, room_bytes)
@@ -229,7 +232,7 @@ class Adapter:
         store(data)
 
     def _taken_out(self, place: int) -> tuple[int | None, Connection]:
-        """What had come when it was frozen, and the connection."""
+        """Freeze a connection and close its window. Return its segment count and its state."""
         sock = self._socks[place]
         tcp_repair.freeze(sock)
         heard = tcp_repair.segments_heard(sock)
@@ -238,19 +241,22 @@ class Adapter:
         return heard, one
 
     def _tell(self, one: Connection, *, is_open: bool) -> None:
-        """Hold back, or go on: nobody shall speak while the plug is out, since it would be lost."""
-        assert self._raw is not None, "it was made"
-        with contextlib.suppress(OSError):  # it repeats what is lost, only later
+        """Close or reopen the peer's window.
+
+        Data sent while the interface is down would be lost.
+        """
+        assert self._raw is not None, "the interface was not created"
+        with contextlib.suppress(OSError):  # TCP recovers by retransmission, only slower
             packet = window_packet(one, self._address.packed, is_open=is_open)
             self._raw.sendto(packet, (socket.inet_ntoa(one.peer[0]), 0))
 
     def _drop(self, place: int) -> None:
-        """The guest hears of it with its next step."""
+        """Close a connection. The guest sees the disconnect in its next step."""
         self._close(place)
         self._lost.append(place)
 
     def _connect(self) -> None:
-        assert self._netlink is not None, "it was made"
+        assert self._netlink is not None, "the interface was not created"
         until_s = time.monotonic() + _BUSY_MAX_S
         while True:
             try:
@@ -277,11 +283,12 @@ class Adapter:
         self._ready.register(self._datagrams, select.EPOLLIN)
 
     def _restore(self, stored: Stored) -> list[tuple[int, bytes]]:
-        """Make the connections, frozen; what was never sent is returned. One that the kernel does
-        not take is lost alone.
+        """Recreate the connections, frozen, and return their unsent data.
+
+        A connection that the kernel rejects is dropped without affecting the others.
         """
-        here = {*stored.gone, *(one.place for one in stored.connections)}
-        self._free = [place for place in self._free if place not in here]
+        in_use = {*stored.gone, *(one.place for one in stored.connections)}
+        self._free = [place for place in self._free if place not in in_use]
         self._lost = list(stored.gone)
         for one in stored.connections:
             sock = socket.socket(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
@@ -301,21 +308,21 @@ class Adapter:
         return [(one.place, one.unsent) for one in self._standing if one.unsent]
 
     def _announce(self) -> None:
-        """Gratuitous ARP: switches learn where the address is now, and so do neighbours."""
+        """Send a gratuitous ARP, so that switches and neighbours learn the new location."""
         own, everybody = self._address.packed, b"\xff" * 6
         words = struct.pack("!HHBBH", 1, 0x0800, 6, 4, 1) + self._mac + own + bytes(6) + own
-        assert self._frames is not None, "it was made"
+        assert self._frames is not None, "the interface was not created"
         self._frames.send(everybody + self._mac + b"\x08\x06" + words)
 
 
 def _bound_queues(sock: socket.socket, most: int = QUEUE_BYTES) -> None:
-    """What is under way of one connection has to fit the VM's pages."""
+    """Limit the socket buffers, so that a connection's queues fit in the VM's memory."""
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, most)
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, most)
 
 
 def _wire_of(address: IPv4Address) -> tuple[int, int]:
-    """This node's interface on the network of `address`, and the length of that one's prefix."""
+    """Return the index and prefix length of this node's interface on the network of `address`."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         for index, name in socket.if_nameindex():
             asked = struct.pack("256s", name.encode()[:15])
@@ -324,9 +331,9 @@ def _wire_of(address: IPv4Address) -> tuple[int, int]:
                     socket.inet_ntoa(fcntl.ioctl(sock, request, asked)[20:24])
                     for request in (_ADDRESS_OF, _MASK_OF)
                 )
-            except OSError:  # it has no address
+            except OSError:  # the interface has no address
                 continue
             network = IPv4Interface(f"{own}/{mask}").network
             if address in network and not network.is_loopback:
                 return index, network.prefixlen
-    raise OSError(errno.ENETUNREACH, f"this node is on no network with {address}")
+    raise OSError(errno.ENETUNREACH, f"this node has no interface on the network of {address}")

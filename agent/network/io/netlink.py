@@ -1,6 +1,6 @@
-"""The kernel's network settings, asked for by rtnetlink: what a VM's adapter needs, and no more.
+"""A minimal rtnetlink client for VM adapters.
 
-A worker must be forked in milliseconds, so it brings no library for this.
+It avoids a netlink library because a worker must be forked within milliseconds.
 """
 
 import os
@@ -25,7 +25,7 @@ LOOPBACK = 1
 
 
 class Netlink:
-    """Orders to the network namespace in which this was made, from wherever it is used later."""
+    """A netlink socket, which stays bound to the network namespace in which it was created."""
 
     def __init__(self) -> None:
         self._sock = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, _ROUTE)
@@ -37,7 +37,7 @@ class Netlink:
     def add_macvlan(
         self, name: str, index: int, mac: bytes, parent: int, namespace_fd: int
     ) -> None:
-        """An interface of its own on the wire of `parent`, which appears in that namespace."""
+        """Create a macvlan interface on `parent`, in the namespace `namespace_fd`."""
         kind = _attribute(1, b"macvlan\0") + _attribute(
             2 | _NESTED, _attribute(1, struct.pack("=I", _MACVLAN_BRIDGE))
         )
@@ -57,7 +57,7 @@ class Netlink:
         self._ask(_NEW_LINK, 0, _LINK.pack(socket.AF_UNSPEC, 0, index, flags, _UP))
 
     def set_address(self, index: int, address: IPv4Interface, seconds: int) -> None:
-        """The interface has it for so long, whatever it had; then the kernel takes it away."""
+        """Add or replace an address, which the kernel removes after `seconds`."""
         packed, length = address.ip.packed, address.network.prefixlen
         self._ask(
             _NEW_ADDRESS,
@@ -79,7 +79,10 @@ class Netlink:
         )
 
     def _ask(self, kind: int, flags: int, *parts: bytes) -> None:
-        """Done when this returns; OSError says what the kernel had against it."""
+        """Send a request and wait for its acknowledgement.
+
+        Raises OSError if the kernel rejects it.
+        """
         self._sequence += 1
         body = b"".join(parts)
         length = _HEADER.size + len(body)

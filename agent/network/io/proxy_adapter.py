@@ -1,8 +1,7 @@
-"""The network adapter of a VM whose clients are proxied: a cable to the lab's relay, which has the
-VM's address and the TCP connections of its clients.
+"""A VM network adapter that tunnels to the lab's relay.
 
-The worker uses it as the one that is an interface, and by the same rule: it is plugged in only
-while the guest may run.
+The relay owns the VM's address and its clients' TCP connections. The interface is that of
+`Adapter`, and so is the rule: it is connected only while the guest may run.
 """
 
 import contextlib
@@ -27,7 +26,7 @@ _RECEIVE_BYTES = 256 * 1024
 
 @dataclass(frozen=True, slots=True)
 class Cable:
-    """Of VMs in `subnet`: from this node's address `here` to the relay, which has their clients."""
+    """The tunnel for VMs in `subnet`: from this node's address `here` to the relay at `there`."""
 
     subnet: str
     here: str
@@ -36,16 +35,16 @@ class Cable:
 
 
 def cable_of(cables: Sequence[Cable], address: str) -> Cable | None:
-    """That of a VM with this address; None if its adapter is an interface on its node's network."""
+    """Return the tunnel for a VM address, or None if the VM uses a real interface."""
     fitting = (one for one in cables if address and IPv4Address(address) in IPv4Network(one.subnet))
     return next(fitting, None)
 
 
 class ProxiedAdapter:
-    """What the guest of one VM talks to its clients through. A place is one client's."""
+    """The guest's connections through the relay. Each client occupies one slot."""
 
     def __init__(self, address: str, cable: Cable, epoch: Callable[[], Epoch]) -> None:
-        """`epoch` tells under which the guest runs."""
+        """`epoch` returns the guest's current epoch."""
         self._address, self._plug, self._epoch = address, cable, epoch
         self._clients = ProxiedClients()
         self._cable: socket.socket | None = None
@@ -55,10 +54,10 @@ class ProxiedAdapter:
         self._ready = select.epoll()
         self.fd = self._ready.fileno()
 
-    # ---- for the guest
+    # ---- guest side
 
     def asking(self) -> Iterator[int]:
-        """Whose client has said something, or has gone. What is said to them leaves at the end."""
+        """Yield the slots with data or a disconnect. Replies are flushed when iteration ends."""
         self._listen()
         try:
             yield from self._clients.asking()
@@ -69,11 +68,17 @@ class ProxiedAdapter:
         return self._clients.port(place)
 
     def hear(self, place: int, most: int) -> bytes | None:
-        """What came, None if nothing did, nothing once the client has gone."""
+        """Read from a client.
+
+        Return None if no data is available, and b"" if it has disconnected.
+        """
         return self._clients.hear(place, most)
 
     def say(self, place: int, data: bytes) -> bool:
-        """Whether there is room for it; a client that does not listen is not worth waiting for."""
+        """Queue data.
+
+        Return False if the send window is full, rather than wait for a slow client.
+        """
         return self._clients.say(place, data)
 
     def leave(self, place: int) -> None:
@@ -86,18 +91,18 @@ class ProxiedAdapter:
     def send_back(self, data: bytes, peer: tuple[str, int]) -> None:
         self._clients.send_back(data, peer)
 
-    # ---- for the worker
+    # ---- worker side
 
     def make(self) -> None:
-        """There is nothing to make: the address is the relay's."""
+        """Do nothing, as the relay owns the address."""
 
     def plug_in(self, stored: Callable[[], bytes], left_s: float) -> None:
-        """Go on with the clients that are `stored`."""
+        """Restore the `stored` client streams and open the tunnel."""
         self._clients = ProxiedClients(stored())
         self._connect(left_s)
 
     def live(self, left_s: float) -> None:
-        """Tell the relay how long the guest may run; and find it again if the cable is broken."""
+        """Send the remaining lease time to the relay, or reconnect if the tunnel is down."""
         now = time.monotonic()
         if now < self._renewed_at + RENEW_EVERY_S:
             return
@@ -108,22 +113,23 @@ class ProxiedAdapter:
             self._say(Renewed(_until_s(left_s)))
 
     def pull_out(self, store: Store, room_bytes: int) -> None:
-        """Nothing comes and nothing goes any more; how far everybody has come is stored."""
+        """Close the tunnel and checkpoint the client streams."""
         self._drop()
         store(self._clients.packed(room_bytes))
 
-    # ---- the cable
+    # ---- tunnel
 
     def _connect(self, left_s: float) -> None:
-        """Without a relay the guest runs all the same, and `live` tries again. Nothing here waits:
-        the guest has a lease, and may be in its blackout.
+        """Open the tunnel without blocking, since the guest has a lease and may be in its blackout.
+
+        If the relay is unreachable, the guest runs anyway and `renew` retries.
         """
         self._renewed_at = time.monotonic()
         cable = socket.socket(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
         try:
             cable.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             cable.bind((self._plug.here, 0))
-            with contextlib.suppress(BlockingIOError):  # what is said waits until it is connected
+            with contextlib.suppress(BlockingIOError):  # output is buffered until it is connected
                 cable.connect((self._plug.there, self._plug.port))
         except OSError:
             cable.close()
@@ -149,7 +155,7 @@ class ProxiedAdapter:
                     self._obey(message)
         except BlockingIOError:
             pass
-        except (OSError, ProtocolError):  # the next cable begins where both ends are
+        except (OSError, ProtocolError):  # the next tunnel resumes from the saved offsets
             self._drop()
 
     def _obey(self, message: Message) -> None:
@@ -161,14 +167,14 @@ class ProxiedAdapter:
             case Datagram():
                 self._clients.thrown(message)
             case _:
-                raise BadFrame(f"{type(message).__name__} is not for an adapter")
+                raise BadFrame(f"unexpected {type(message).__name__} from the relay")
 
     def _speak(self) -> None:
         if self._cable is not None:
             self._say(*self._clients.next())
 
     def _say(self, *messages: Message) -> None:
-        """What finds no room now leaves with what is said next."""
+        """Send messages. Bytes that do not fit in the socket buffer go out with the next call."""
         self._out += b"".join(map(encode_frame, messages))
         if self._out and self._cable is not None:
             with contextlib.suppress(BlockingIOError):
@@ -179,5 +185,5 @@ class ProxiedAdapter:
 
 
 def _until_s(left_s: float) -> float:
-    """On the clock that all programs of a machine share."""
+    """Return the lease expiry on the machine-wide clock (CLOCK_BOOTTIME)."""
     return machine_clock.boottime() + min(left_s, ALONE_MAX_S)

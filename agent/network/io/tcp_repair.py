@@ -1,7 +1,7 @@
-"""One TCP connection out of the kernel and into it again (TCP_REPAIR), without a word to its peer.
+"""Checkpoint and restore of a TCP connection with TCP_REPAIR, unnoticed by its peer.
 
-A socket in repair says nothing and can be closed unheard. Whoever uses this sees to it that nothing
-arrives meanwhile: a packet for a connection that is not there is answered with a reset.
+A socket in repair mode sends nothing, even when closed. The caller must keep packets from arriving
+in the meantime, because the kernel answers one for an unknown connection with a reset.
 """
 
 import fcntl
@@ -20,7 +20,7 @@ _HAS_CLOCK, _HAS_SACK = 1, 2
 _WINDOW_BYTES = 20
 _ESTABLISHED = 1
 _HEARD = slice(140, 144)
-"""The bytes of TCP_INFO that count what has come."""
+"""The offset of `tcpi_segs_in` in TCP_INFO."""
 
 _OFF_IN_SILENCE = -1
 _MASK = 0xFFFFFFFF
@@ -31,13 +31,15 @@ def freeze(sock: socket.socket) -> None:
 
 
 def thaw(sock: socket.socket, *, asks: bool) -> None:
-    """From here on it is a connection like any other. `asks`: its peer is to say what arrived."""
+    """Leave repair mode. With `probe`, send a window probe so that the peer acknowledges."""
     _set(sock, _REPAIR, 0 if asks else _OFF_IN_SILENCE)
 
 
 def segments_heard(sock: socket.socket) -> int | None:
-    """How many have come; None if one way is closed: of half a connection nothing is worth moving.
-    What is known of a frozen connection changes only with that.
+    """Return the number of segments received, or None unless the connection is established.
+
+    Half-closed connections are not migrated. The state of a frozen connection changes only when
+    this count does.
     """
     info = sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _HEARD.stop)
     return int.from_bytes(info[_HEARD], sys.byteorder) if info[0] == _ESTABLISHED else None
@@ -48,7 +50,7 @@ def unread_bytes(sock: socket.socket) -> int:
 
 
 def taken_out(sock: socket.socket, place: int, port: int) -> Connection:
-    """What the kernel knows of a frozen connection, which stays as it is."""
+    """Read the kernel state of a frozen connection without changing it."""
     info = sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 8)
     host, peer_port = sock.getpeername()
     _set(sock, _QUEUE, _RECEIVED)
@@ -75,7 +77,7 @@ def taken_out(sock: socket.socket, place: int, port: int) -> Connection:
 
 
 def put_in(sock: socket.socket, one: Connection, address: str) -> None:
-    """Make a new, frozen socket this connection. What was never sent is to be sent after `thaw`."""
+    """Restore a connection into a new, frozen socket. Send its unsent data after `thaw`."""
     host, port = socket.inet_ntoa(one.peer[0]), one.peer[1]
     _set(sock, _QUEUE, _RECEIVED)
     _set(sock, _SEQUENCE, one.heard - len(one.unread))
@@ -108,11 +110,11 @@ def _count(sock: socket.socket, request: int) -> int:
 
 
 def _get(sock: socket.socket, option: int) -> int:
-    """Numbers of TCP have 32 bits and no sign."""
+    """Read a TCP option as an unsigned 32-bit value."""
     return sock.getsockopt(socket.IPPROTO_TCP, option) & _MASK
 
 
 def _set(sock: socket.socket, option: int, value: int) -> None:
-    """The other way round: Python wants the sign."""
+    """Set a TCP option from an unsigned 32-bit value, which Python needs as a signed one."""
     value &= _MASK
     sock.setsockopt(socket.IPPROTO_TCP, option, value - (value >> 31 << 32))

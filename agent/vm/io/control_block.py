@@ -1,31 +1,27 @@
-"""What an agent and its VM workers tell each other through shared memory.
+"""Shared-memory pages between an agent and its VM workers.
 
-Every field is one aligned word of 8 bytes with one writer, stored and loaded at once, so neither
-side ever sees half of it.
+Every numeric field is an aligned 8-byte word with a single writer, so accesses are atomic.
 
 ```text
-control block, one for each VM, native byte order
-  byte   0  command   agent    sequence << 8 | holds
-        8  epoch      agent    under which epoch the guest may run; written before the command
-       16  throttle   agent    millionths of its time that the guest loses while it may run
-       64  reply      worker   sequence of the command that was obeyed << 8 | state
-       72  steps      worker   what the guest has done since it was booted
-       80  written    worker   bytes that this worker's guest has written
-       88  beat       worker   when its last boundary was, ns
-       96  changed    worker   when its state changed last, ns
-      104  epoch      worker   the epoch of the command that was obeyed
-      112  address    worker   where the VM's memory is in the worker, 0 until it is tracked
-      120  filled     worker   bytes of memory filled so far
-     1024  reason     worker   why it ended: length in a word, then UTF-8
-
-lease page, one for each agent
-  byte   0  end       agent    in seconds, as a double
+control block, one per VM, native byte order
+  byte   0  command    agent    sequence << 8 | holds
+         8  epoch      agent    epoch at which the guest may run; written before the command
+        16  throttle   agent    millionths of the guest's running time that are taken away
+        64  reply      worker   sequence of the last applied command << 8 | state
+        72  steps      worker   guest steps since boot
+        80  written    worker   bytes that the guest has written in this worker
+        88  beat       worker   time of the last step boundary, ns
+        96  changed    worker   time of the last state change, ns
+       104  epoch      worker   epoch of the last applied command
+       112  address    worker   address of the VM's memory in the worker; 0 until tracked
+       120  filled     worker   bytes of memory filled so far
+      1024  reason     worker   exit reason: a length word, then UTF-8
+lease page, one per agent
+  byte   0  end        agent    lease expiry in seconds, as a double
 ```
 
-Times are those of the node's own clock (`clock`).
-
-The command holds both the order and its number, and the reply both the state and the number of the
-order that it answers: a state can never be mistaken for the answer to a later order.
+Times are on the node's clock. Command and reply each share a word with the sequence number, so a
+state cannot be mistaken for the reply to a later command.
 """
 
 import enum
@@ -45,7 +41,7 @@ _THROTTLE_UNITS = 1_000_000
 
 
 class WorkerState(enum.Enum):
-    """What a VM's worker is doing; ENDED is its last word, written before it exits by itself."""
+    """A VM worker's state. It writes ENDED just before it exits of its own accord."""
 
     FILLING = 0
     PAUSED = 1
@@ -55,7 +51,7 @@ class WorkerState(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class Command:
-    """What the agent wants: the guest runs only while `holds` is empty."""
+    """The agent's command. The guest runs only while `holds` is empty."""
 
     sequence: int
     holds: Hold
@@ -63,7 +59,7 @@ class Command:
 
 @dataclass(frozen=True, slots=True)
 class Reply:
-    """What the worker does, having obeyed the command of that sequence."""
+    """The worker's state after applying the command with this sequence number."""
 
     sequence: int
     state: WorkerState
@@ -89,7 +85,7 @@ class _SharedPage:
 
 
 class ControlBlock(_SharedPage):
-    """Orders to one VM worker, and what it says of itself."""
+    """The commands to one VM worker, and its status."""
 
     def __init__(self, fd: int) -> None:
         super().__init__(fd, writable=True)
@@ -111,7 +107,7 @@ class ControlBlock(_SharedPage):
         return Command(word >> 8, Hold(word & 0xFF))
 
     def order(self, holds: Hold, epoch: Epoch) -> int:
-        """Write a new command and return its sequence; the worker sees it at its next boundary."""
+        """Write a command and return its sequence number. The worker reads it between steps."""
         sequence = (self._words[_COMMAND] >> 8) + 1
         self._words[_GRANTED_EPOCH] = epoch
         self._words[_COMMAND] = sequence << 8 | holds.value
@@ -193,7 +189,7 @@ class ControlBlock(_SharedPage):
 
 
 class LeasePage(_SharedPage):
-    """Until when this node's guests may run: the agent writes it, every worker obeys it."""
+    """The expiry of the node's lease. Written by the agent and enforced by every worker."""
 
     def __init__(self, fd: int, writable: bool) -> None:
         super().__init__(fd, writable)
@@ -201,12 +197,12 @@ class LeasePage(_SharedPage):
 
     @classmethod
     def create(cls) -> "LeasePage":
-        """A lease that has not begun: its end is 0."""
+        """Create a lease page with an expiry of 0, which means no lease."""
         return cls(cls.new_fd("lease"), writable=True)
 
     @classmethod
     def watched(cls, fd: int) -> "LeasePage":
-        """The agent's lease as a worker sees it."""
+        """Map the agent's lease page read-only, in a worker."""
         return cls(fd, writable=False)
 
     @property

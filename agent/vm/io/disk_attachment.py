@@ -1,4 +1,4 @@
-"""The disk of one VM on this node: opened under the VM's epoch, and served to its worker."""
+"""Attaches a VM's virtual disks: opens them at the VM's epoch and serves its worker's I/O."""
 
 import asyncio
 from collections.abc import Callable
@@ -16,7 +16,7 @@ from protocol.names import Epoch, VmName, VmSpec
 
 
 class DiskOfVm:
-    """`open` it, `serve` the worker, `live_by` each new epoch, `end` it."""
+    """The disks of one VM. Call `open`, `serve`, `set_epoch` for each new epoch, then `close`."""
 
     def __init__(
         self, vm: VmName, spec: VmSpec, storage: Storage, feed: Callable[[Event], None]
@@ -36,19 +36,19 @@ class DiskOfVm:
         self._is_ending = False
 
     async def open(self, epoch: Epoch, *, boot: bool) -> None:
-        """Raises ClusterError or OSError. Whoever stops waiting leaves it to `end` to close it."""
-        assert self._opening is None, "it is opened once, and then anew"
+        """Open the disks. Raises ClusterError or OSError. If cancelled, `close` cleans up."""
+        assert self._opening is None, "open() may be called only once"
         work = self._fresh(epoch, boot=boot)
         self._opening = asyncio.create_task(work)
         self._opened = await asyncio.shield(self._opening)
 
     async def _fresh(self, epoch: Epoch, *, boot: bool) -> OpenDisks:
-        """Disks that can be moved to another place while they are used."""
+        """Open the disks, wrapped so that they can be mirrored to another volume while in use."""
         opened = await self._storage.open(self._vm, epoch, self._spec, boot=boot)
         return OpenDisks(epoch, tuple(MirroredDisk(disk) for disk in opened.disks))
 
     async def serve(self, worker: VmWorker) -> None:
-        """Carry out from now on what the worker's guest asks for."""
+        """Start serving the disk requests of the worker's guest."""
         if worker.ring is None or self._opened is None or self._is_ending:
             return
         self._server = DiskServer(
@@ -62,19 +62,25 @@ class DiskOfVm:
         await self._storage.run(self._server.serve(self._opened.disks[0]))
 
     def shut(self, is_shut: bool) -> None:
-        """Begin nothing, as long as an attempt holds the guest."""
+        """Block or unblock new requests.
+
+        They are blocked while the guest is paused for migration.
+        """
         if self._server is not None:
             self._server.shut(is_shut)
 
     def live_by(self, epoch: Epoch) -> None:
-        """What was opened under an older epoch is opened anew; the guest waits until it is."""
+        """Reopen the disks if they were opened at an older epoch.
+
+        The guest's I/O waits meanwhile.
+        """
         if not (self._opened and self._opened.disks) or self._is_ending:
             return
         is_same, self._epoch = self._epoch == epoch, epoch
         if self._opened.epoch == epoch or self._relocation is not None:
-            return  # what moves is opened anew once it has been decided where it is
+            return  # during a storage move, reopening waits for the decision
         if is_same and self._reopening is not None and not self._reopening.done():
-            return  # it is being opened
+            return  # already being reopened
         if self._reopening is not None:
             self._reopening.cancel()
         self._reopening = asyncio.create_task(self._reopen(epoch, self._reopening))
@@ -87,11 +93,11 @@ class DiskOfVm:
             self._opening = asyncio.create_task(work)
             try:
                 await asyncio.wait({self._opening}, timeout=AGAIN_S)
-                if not self._opening.done():  # it may be on its way back from another node
-                    self._feed(DiskStuck(self._vm, "its disks are not to be had here yet"))
+                if not self._opening.done():  # another node may still have them open
+                    self._feed(DiskStuck(self._vm, "its disks are not available on this node yet"))
                 fresh = await asyncio.shield(self._opening)
             except asyncio.CancelledError:
-                self._opening.cancel()  # nobody else would close it
+                self._opening.cancel()  # nothing else would close it
                 raise
             except (ClusterError, OSError) as error:
                 kind = DiskGone if isinstance(error, FINAL) else DiskStuck
@@ -106,10 +112,10 @@ class DiskOfVm:
                 await self._storage.close(old)
             return
 
-    # ---- to another volume
+    # ---- storage migration
 
     def mirror(self, order: MirrorStorage) -> None:
-        """Copy the files to where the order's `spec` has them; writes go to both places."""
+        """Start copying the files to the location in `order.spec`, mirroring all writes."""
         ready = self._opened is not None and self._opened.epoch == order.epoch
         if self._opened is None or not ready or self._relocation is not None or self._is_ending:
             reason = "its disks are being opened or moved"
@@ -126,14 +132,14 @@ class DiskOfVm:
 
     def switch(self, move: int, spec: VmSpec) -> None:
         relocation = self._relocation
-        assert relocation is not None, "it was mirrored here"
-        assert relocation.order.move == move, "it was mirrored here"
+        assert relocation is not None, "no such move was started"
+        assert relocation.order.move == move, "no such move was started"
         self._spec = spec
         relocation.switch()
         self._decided(relocation)
 
     def _decided(self, relocation: Relocation) -> None:
-        """What was left is closed in its own time: its volume may be away."""
+        """Close the abandoned location in the background, as its volume may be unavailable."""
         self._relocation = None
         closing = asyncio.create_task(relocation.ended())
         self._left.add(closing)
@@ -142,7 +148,7 @@ class DiskOfVm:
             self.live_by(self._epoch)
 
     async def end(self) -> None:
-        """Nothing of this VM reaches its disks any more, once its worker has been ended."""
+        """Stop all I/O and close the disks. Call it after the worker has been killed."""
         self._is_ending = True
         if self._reopening is not None:
             self._reopening.cancel()
@@ -154,7 +160,7 @@ class DiskOfVm:
         if self._left:
             await asyncio.wait(self._left, timeout=END_WITHIN_S)
         opened = {id(self._opened): self._opened} if self._opened is not None else {}
-        if self._opening is not None:  # perhaps nobody waited for it to its end
+        if self._opening is not None:  # its caller may have been cancelled
             await asyncio.wait({self._opening}, timeout=END_WITHIN_S)
             self._opening.cancel()
             (late,) = await asyncio.gather(self._opening, return_exceptions=True)
@@ -165,11 +171,11 @@ class DiskOfVm:
             await self._storage.close(disks)
 
     def _trouble(self, reason: str, is_final: bool) -> None:
-        """On the loop of the disks."""
+        """Forward a disk status change. Called on the disk thread's event loop."""
         self._loop.call_soon_threadsafe(self._turned, reason, is_final)
 
     def _turned(self, reason: str, is_final: bool) -> None:
-        """An older opening's refusal is not the end: it is about to be opened anew."""
+        """Emit a disk event. An error on a stale handle is not fatal, as it will be reopened."""
         if not reason:
             self._feed(DiskFlows(self._vm))
         elif is_final and self._is_newest and not self._is_ending:
@@ -179,12 +185,12 @@ class DiskOfVm:
 
     @property
     def _is_newest(self) -> bool:
-        """What is open was opened under the newest epoch that the VM was told to live by."""
+        """Whether the disks are open at the VM's newest epoch."""
         reopens = self._reopening is not None and not self._reopening.done()
         opened = None if self._opened is None else self._opened.epoch
         return not reopens and self._epoch in (Epoch(0), opened)
 
     def _refused(self, wanted: Wanted) -> None:
-        """On the loop of the disks."""
+        """Forward a refused request. Called on the disk thread's event loop."""
         event = DiskRefused(self._vm, wanted.epoch, wanted.deed.name.lower())
         self._loop.call_soon_threadsafe(self._feed, event)

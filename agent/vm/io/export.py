@@ -1,4 +1,4 @@
-"""Copies the files of VMs that are off, out of the cluster and in."""
+"""Copies the files of VMs that are off, for export and import."""
 
 import asyncio
 from collections.abc import Callable, Coroutine, Sequence
@@ -22,7 +22,7 @@ SAY_EACH_S = 0.25
 
 
 class Transfers:
-    """On the agent's loop; the files themselves are read and written on that of the disks."""
+    """Runs exports and imports from the agent's loop. Volume I/O runs on the disk thread's loop."""
 
     def __init__(
         self,
@@ -44,7 +44,7 @@ class Transfers:
             copy.is_wanted = False
 
     def stop_all(self) -> None:
-        """The life is over: what was half made outside is removed, and nobody hears of that."""
+        """Cancel all copies when the incarnation ends. Partial exports are removed."""
         for copy in self._copies.values():
             copy.is_wanted = False
 
@@ -53,14 +53,14 @@ class Transfers:
         reason = ""
         try:
             await (copy.bring_in() if copy.order.inwards else copy.take_out())
-        except (ClusterError, OSError, ValueError) as error:  # a path that can be none, too
+        except (ClusterError, OSError, ValueError) as error:  # ValueError: invalid path
             reason = str(error)
         del self._copies[vm, transfer]
         self._feed(FilesCopied(vm, transfer, reason))
 
 
 class Copy:
-    """One VM's files, once. Raises ClusterError or OSError, also when it `is_wanted` no more."""
+    """One export or import. Raises ClusterError or OSError on failure or cancellation."""
 
     def __init__(self, order: CopyFiles, storage: Storage, feed: Callable[[Event], None]) -> None:
         self.order = order
@@ -73,14 +73,14 @@ class Copy:
         self._copied_bytes = 0
         self._said_at = 0.0
 
-    # ---- out
+    # ---- export
 
     async def take_out(self) -> None:
-        """Into a folder that is new, which goes again if this fails."""
+        """Export into a new folder, which is removed again on failure."""
         order, outside = self.order, LocalFolder(Path(self.order.folder))
         where = f"/{order.vm}"
         if await asyncio.to_thread((outside.root / order.vm).exists):
-            raise Refused(f"{outside.root / order.vm} is there already: choose another folder.")
+            raise Refused(f"{outside.root / order.vm} already exists: choose another folder.")
         opened = await self._storage.open(order.vm, order.epoch, order.spec, boot=True)
         try:
             inside = self._storage.folder_of(order.vm, order.spec)
@@ -103,10 +103,10 @@ class Copy:
             await self._copy_state(inside, outside)
         await outside.write_text(NO_VOLUME, configuration_path(vm), exported(vm, spec))
 
-    # ---- in
+    # ---- import
 
     async def bring_in(self) -> None:
-        """Its configuration comes last, so that what is there before is no VM's."""
+        """Import the files. The configuration is written last, so a partial import is not a VM."""
         order, spec = self.order, self.order.spec
         outside = LocalFolder(Path(order.folder).parent)
         opened = None
@@ -127,22 +127,22 @@ class Copy:
     ) -> None:
         for number, disk in enumerate(disks, start=1):
             path = exported_disk(self.order.vm, number)
-            there = await outside.open_vhd(NO_VOLUME, path, self.order.vm, Epoch(0))
+            exported_vhd = await outside.open_vhd(NO_VOLUME, path, self.order.vm, Epoch(0))
             try:
-                await self._copy(there, disk)
+                await self._copy(exported_vhd, disk)
             finally:
-                await there.close()
+                await exported_vhd.close()
         if self.order.spec.saved is not None:
             await self._copy_state(outside, inside)
 
-    # ---- either way
+    # ---- both directions
 
     async def _copy_state(self, here: VhdFolder, there: VhdFolder) -> None:
-        """The saved memory, and last what tells that it is whole."""
+        """Copy the saved memory, then the metadata that marks it complete."""
         vm, epoch, home = self.order.vm, self.order.epoch, self.order.spec.home
         told = await here.read_text(home, description_path(vm))
         if told is None:
-            raise Refused(f"The saved state of {vm} is not there, or was not written to its end.")
+            raise Refused(f"The saved state of {vm} is missing or incomplete.")
         await there.remove_folder(home, state_folder(vm))
         memory = await here.open_vhd(home, memory_path(vm), vm, epoch)
         try:
@@ -160,13 +160,15 @@ class Copy:
             await fresh.close()
 
     async def _copy(self, disk: VirtualDisk, fresh: VirtualDisk) -> None:
-        """Zeros are not written: a new file has them."""
+        """Copy a disk to a new file, skipping chunks that are all zero."""
         if disk.size_bytes != fresh.size_bytes:
-            raise Refused(f"A disk holds {disk.size_bytes} bytes, and {fresh.size_bytes} are due.")
+            raise Refused(
+                f"Disk size mismatch: found {disk.size_bytes} bytes, expected {fresh.size_bytes}."
+            )
         content = memoryview(bytearray(min(AT_ONCE_BYTES, disk.size_bytes)))
         for start in range(0, disk.size_bytes, AT_ONCE_BYTES):
             if not self.is_wanted:
-                raise Refused("It was cancelled.")
+                raise Refused("The copy was cancelled.")
             part = content[: min(AT_ONCE_BYTES, disk.size_bytes - start)]
             await disk.read_into(start, part)
             if np.frombuffer(part, np.uint8).any():

@@ -1,10 +1,12 @@
-"""What of a VM lies on disks: its configuration and its virtual disks, which S10 opens on the
-target. That can fail, and then nothing moves.
+"""Access to a VM's files: its configuration, virtual disks and saved state.
 
-On a shared volume a VM has the folder `/NAME`: `NAME.json` and its disks. The configuration is
-written last, so a folder without one is of a VM that was not made to its end. Each node also keeps
-the configurations of the VMs that it has open, which the group's "Virtual Machine Configuration"
-resource stands for, in its own state folder.
+A migration opens the disks on the target during the storage handover (S10). If that fails, the VM
+stays on the source.
+
+On a shared volume a VM has the folder `/NAME` with `NAME.json` and its disks. The configuration is
+written last, so a folder without one is an incompletely created VM. Each node also keeps the
+configurations of its open VMs in its state folder; these back the group's "Virtual Machine
+Configuration" resource.
 """
 
 import contextlib
@@ -26,24 +28,24 @@ from protocol.workload import check_workload_disks
 
 @dataclass(frozen=True, slots=True)
 class OpenDisks:
-    """A VM's disks, opened under `epoch`, in the order of its specification."""
+    """A VM's disks, opened at `epoch`, in the order of its spec."""
 
     epoch: Epoch
     disks: tuple[VirtualDisk, ...] = ()
 
     async def close(self) -> None:
-        """On the loop of the disks."""
+        """Close all disks. Must run on the disk thread's event loop."""
         for disk in self.disks:
             await disk.close()
 
 
 class Storage:
-    """Opens what VMs of this node have on disks. Without `volumes` there is no shared storage."""
+    """Opens the files of this node's VMs. `volumes` is None on a node without shared storage."""
 
     def __init__(
         self, folder: Path, volumes: VhdFolder | None = None, disks: DiskThread | None = None
     ) -> None:
-        assert (volumes is None) == (disks is None), "disks have a loop to live on"
+        assert (volumes is None) == (disks is None), "volumes need a disk thread"
         self.thread = disks
         self._folder = folder
         self._volumes = volumes
@@ -52,9 +54,9 @@ class Storage:
     # ---- disks
 
     async def open(self, vm: VmName, epoch: Epoch, spec: VmSpec, *, boot: bool) -> OpenDisks:
-        """Open all disks under `epoch`, or none; raises ClusterError or OSError.
+        """Open all disks at `epoch`, or none. Raises ClusterError or OSError.
 
-        To boot is also to make what is not there yet.
+        With `boot`, the files of a new VM are created first.
         """
         if wrong := check_workload_disks(
             spec.workload, tuple(disk.size_bytes for disk in spec.disks)
@@ -64,7 +66,7 @@ class Storage:
             return OpenDisks(epoch)
         if self.thread is None or self._volumes is None:
             raise Refused(
-                f"{vm} needs volume {spec.volumes[0]}, and this node has no shared storage: start "
+                f"{vm} needs volume {spec.volumes[0]}, but this node has no shared storage: start "
                 "its agent with the portals of a SAN."
             )
         return await self.thread.run(self._open(self._volumes, vm, epoch, spec, boot))
@@ -80,8 +82,8 @@ class Storage:
                 opened.append(await volumes.open_vhd(disk.volume, disk.path, vm, epoch))
                 if opened[-1].size_bytes != disk.size_bytes:
                     raise Refused(
-                        f"{disk.path} on {disk.volume} holds {opened[-1].size_bytes} bytes, and "
-                        f"{vm} wants a disk of {disk.size_bytes}."
+                        f"{disk.path} on {disk.volume} has {opened[-1].size_bytes} bytes, but "
+                        f"{vm} expects a disk of {disk.size_bytes}."
                     )
         except BaseException:
             await OpenDisks(epoch, tuple(opened)).close()
@@ -89,7 +91,7 @@ class Storage:
         return OpenDisks(epoch, tuple(opened))
 
     async def _make(self, volumes: VhdFolder, vm: VmName, spec: VmSpec) -> None:
-        """Once in a VM's life: a disk that has gone since then is not made anew."""
+        """Create the files on first boot only. A disk that disappears later is not recreated."""
         if await _check_own(volumes, vm, spec):
             return
         await _make_disks(volumes, spec)
@@ -97,7 +99,7 @@ class Storage:
             await _configure(volumes, vm, spec)
 
     async def open_elsewhere(self, vm: VmName, epoch: Epoch, spec: VmSpec) -> OpenDisks:
-        """Make the VM's disks where `spec` has them, and open them; raises as `open` does."""
+        """Create and open the VM's disks at the location in `spec`. Raises like `open`."""
         if self.thread is None or self._volumes is None:
             raise Refused(f"{vm} cannot be moved: this node has no shared storage.")
         return await self.thread.run(self._open_elsewhere(self._volumes, vm, epoch, spec))
@@ -110,12 +112,12 @@ class Storage:
         return await self._open(volumes, vm, epoch, spec, boot=False)
 
     async def configure(self, vm: VmName, spec: VmSpec) -> None:
-        """Write the VM's configuration where `spec` has it: last, once its disks are whole."""
-        assert self._volumes is not None, "its disks are open"
+        """Write the VM's configuration to the location in `spec`, once its disks are complete."""
+        assert self._volumes is not None, "requires shared storage"
         await self.run(_configure(self._volumes, vm, spec))
 
     async def remove(self, vm: VmName, spec: VmSpec) -> None:
-        """The VM is deleted for good, and its files with it."""
+        """Remove the files of a deleted VM."""
         if self.thread is not None and self._volumes is not None:
             for volume in spec.volumes:
                 await self.thread.run(self._volumes.remove_folder(volume, f"/{vm}"))
@@ -125,41 +127,45 @@ class Storage:
             await self.run(opened.close())
 
     async def run(self, work: Coroutine[Any, Any, None]) -> None:
-        """On the loop of the disks: what is to be done with disks that are open."""
-        assert self.thread is not None, "a disk that is open has a loop"
+        """Run `work` on the disk thread's event loop, as all use of open disks must."""
+        assert self.thread is not None, "requires a disk thread"
         await self.thread.run(work)
 
-    # ---- memory
+    # ---- saved state
 
     async def save(self, one: Standing) -> None:
-        """Write the VM's memory to its folder; raises ClusterError or OSError."""
+        """Write the VM's memory to its folder. Raises ClusterError or OSError."""
         await self.beside(one.spec, write_memory(self.folder_of(one.vm, one.spec), one))
 
     async def restore(self, one: Standing) -> None:
-        """Read it back; raises as `save` does."""
+        """Read the VM's saved memory. Raises like `save`."""
         await self.beside(one.spec, read_memory(self.folder_of(one.vm, one.spec), one))
 
     async def forget(self, vm: VmName, spec: VmSpec) -> None:
-        """The VM's memory was read, or is not wanted any more."""
+        """Delete a saved state that has been restored or discarded."""
         folder = self.folder_of(vm, spec)
         await self.beside(spec, folder.remove_folder(spec.home, state_folder(vm)))
 
     def folder_of(self, vm: VmName, spec: VmSpec) -> VhdFolder:
-        """On its volume; one without a volume has its memory on this node."""
+        """Return the VM's storage: the shared volumes, or a local folder if it has no home
+        volume.
+        """
         if not spec.home:
             return self._own
         if self._volumes is None:
-            raise Refused(f"{vm} has its files on {spec.home}, and this node has no such storage.")
+            raise Refused(
+                f"{vm} has its files on {spec.home}, but this node has no shared storage."
+            )
         return self._volumes
 
     async def beside(self, spec: VmSpec, work: Coroutine[Any, Any, None]) -> None:
-        """On the loop where the VM's folder is used."""
+        """Run `work` on the event loop that owns the VM's folder."""
         await (self.run(work) if spec.home else work)
 
-    # ---- the configuration of this node's own
+    # ---- the node's copy of the configuration
 
     def register(self, vm: VmName, epoch: Epoch, spec: VmSpec) -> None:
-        """The VM is here under `epoch`; raises OSError, and then it is not registered."""
+        """Atomically record that the VM is on this node at `epoch`. Raises OSError."""
         self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         fresh = self._path(vm).with_suffix(".new")
         fd = os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
@@ -170,8 +176,8 @@ class Storage:
         fresh.replace(self._path(vm))
 
     def unregister(self, vm: VmName) -> None:
-        """The VM is not this node's any more; that it never was is no error."""
-        with contextlib.suppress(OSError):  # what is left is replaced when it comes again
+        """Remove the node's copy of the configuration. Idempotent."""
+        with contextlib.suppress(OSError):  # a leftover file is replaced when the VM returns
             self._path(vm).unlink()
 
     def _path(self, vm: VmName) -> Path:
@@ -179,7 +185,7 @@ class Storage:
 
 
 async def _check_own(volumes: VhdFolder, vm: VmName, spec: VmSpec) -> bool:
-    """Whether the VM has been made where `spec` has it; Refused if that is another one's place."""
+    """Return whether the VM's files exist. Raises `Refused` if its folder is another VM's."""
     found = await volumes.read_text(spec.home, configuration_path(vm)) if spec.home else None
     return is_made(found, vm, spec)
 

@@ -1,4 +1,4 @@
-"""What a new VM's memory holds before its guest's first step."""
+"""Fills a new VM's memory before its guest starts."""
 
 import itertools
 import os
@@ -17,9 +17,9 @@ _FILE_SUFFIXES = (".py", ".so")
 
 
 def filled(memory: VmMemory, fill: Fill, seed: int) -> Iterator[int]:
-    """Fill the memory by what `fill` names; after each chunk the bytes there are so far.
+    """Fill the memory in chunks, yielding the number of bytes filled so far.
 
-    The same seed fills memory of the same size alike (of files: on the same machine).
+    The result depends only on `fill`, `seed` and the size and, for file content, on the machine.
     """
     match fill:
         case Fill.RANDOM:
@@ -45,7 +45,7 @@ def _random(memory: VmMemory, seed: int) -> Iterator[int]:
 
 
 def python_files() -> list[str]:
-    """The Python installation's files: real code and data, and on every machine that runs this."""
+    """List the Python installation's files, which are realistic content available everywhere."""
     roots = {sysconfig.get_path(name) for name in ("stdlib", "platlib", "purelib")}
     names = {
         os.path.join(folder, name)  # noqa: PTH118 - ten thousands of names: plain text is faster
@@ -58,13 +58,12 @@ def python_files() -> list[str]:
 
 
 def python_sources() -> list[str]:
-    """Those of its files that are text."""
+    """List the Python installation's source files."""
     return [path for path in python_files() if path.endswith(".py")]
 
 
 def _files(memory: VmMemory, seed: int, paths: list[str]) -> Iterator[int]:
-    """The files one after the other, from one that the seed chooses; again from the first when all
-    were used."""
+    """Copy the files into memory in a cycle, starting at one chosen by the seed."""
     start = random.Random(seed).randrange(len(paths))
     position = reported = 0
     for path in itertools.cycle(paths[start:] + paths[:start]):

@@ -1,12 +1,12 @@
-"""The warm parent: a process with everything imported, from which VM workers are forked in 2 ms.
+"""The fork server: a process with all modules imported that forks a VM worker in about 2 ms.
 
-The agent forks it before there is an event loop, talks to it in small JSON datagrams with file
-descriptors beside them, and is told when a worker ends. It and its workers end with the agent: each
-holds the reading end of a pipe whose writing end only the agent has.
+The agent forks it before starting an event loop. They exchange small JSON datagrams with attached
+file descriptors. The server and its workers exit with the agent, because each holds the read end of
+a pipe whose write end only the agent has.
 
 ```text
-agent -> warm parent   {"spawn": order} + descriptors     {"kill": pid}
-warm parent -> agent   {"spawned": pid}  {"failed": why}  {"exited": pid, "status": wait status}
+agent -> fork server   {"spawn": config} + descriptors    {"kill": pid}
+fork server -> agent   {"spawned": pid}  {"failed": why}  {"exited": pid, "status": wait status}
 ```
 """
 
@@ -46,11 +46,11 @@ _DESCRIPTORS_MAX = 8
 CLOSE_PATIENCE_S = 2.0
 
 Exited = Callable[[str, int | None], None]
-"""Hears how a worker ended, as part of a sentence, and its status (None: a signal)."""
+"""Receives a sentence fragment on how a worker ended, and its exit status (None if killed)."""
 
 
 class WarmParent:
-    """The agent's end. Spawning needs an event loop; `fork` must come before there is one."""
+    """The agent's handle on the fork server. Call `fork` before any event loop exists."""
 
     def __init__(self, pid: int, link: socket.socket, life_fd: int) -> None:
         self.pid = pid
@@ -66,7 +66,7 @@ class WarmParent:
     @classmethod
     def fork(cls) -> "WarmParent":
         gc.collect()
-        gc.freeze()  # the children then leave the parent's objects where they are, and share them
+        gc.freeze()  # keeps the children's GC from un-sharing copy-on-write pages
         ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         agent_fd, life_fd = os.pipe()
         agent_pid = os.getpid()
@@ -81,7 +81,7 @@ class WarmParent:
         return cls(pid, ours, life_fd)
 
     async def spawn(self, order: WorkerOrder, fds: Sequence[int], exited: Exited) -> int:
-        """Start a worker and return its pid; `exited` is called when it has ended, however."""
+        """Start a worker and return its pid. `exited` is called when it ends for any reason."""
         async with self._turn:
             loop = self._listen()
             answer: asyncio.Future[int] = loop.create_future()
@@ -89,23 +89,23 @@ class WarmParent:
             try:
                 socket.send_fds(self._link, [spawn.encode()], list(fds))
             except OSError as error:
-                raise NotReady(f"The warm parent takes no orders: {error.strerror}.") from error
+                raise NotReady(f"Cannot reach the fork server: {error.strerror}.") from error
             self._asked.append((answer, exited))
             return await answer
 
     def watch(self, on_lost: Callable[[], None]) -> None:
-        """Have `on_lost` called when the warm parent ends by itself; from the running loop."""
+        """Register `on_lost` for an unexpected exit of the server. Needs a running event loop."""
         self._on_lost = on_lost
         self._listen()
 
     def kill(self, pid: int) -> None:
-        """End a worker; only the warm parent knows for sure that the pid is still its own."""
+        """Kill a worker through the server, which as its parent is safe from pid reuse."""
         if pid in self._exits:
-            with contextlib.suppress(ConnectionError):  # it is gone, and its workers with it
+            with contextlib.suppress(ConnectionError):  # the server and its workers are gone
                 self._link.send(json.dumps({"kill": pid}).encode())
 
     def close(self) -> None:
-        """End the warm parent and its workers, and wait until it is gone."""
+        """Stop the server and its workers, and wait for the server to exit."""
         if self._life_fd < 0:
             return
         os.close(self._life_fd)
@@ -115,7 +115,7 @@ class WarmParent:
         self._link.close()
 
     def _end_within(self, seconds: float) -> None:
-        """It ends because its pipe has; one that is stopped cannot, and is killed."""
+        """Wait for the server to exit on its closed pipe. Kill it on timeout, e.g. if stopped."""
         if self._is_lost:
             return
         pidfd = pidfd_open(self.pid)
@@ -146,16 +146,16 @@ class WarmParent:
         match json.loads(datagram):
             case {"spawned": int(pid)}:
                 answer, self._exits[pid] = self._asked.popleft()
-                if answer.cancelled():  # nobody wants this worker any more
+                if answer.cancelled():  # the caller no longer needs this worker
                     self._exits[pid] = _ignore
                     self.kill(pid)
                 else:
                     answer.set_result(pid)
             case {"failed": str(why)}:
-                self._fail(f"No VM worker could be started: {why}.")
+                self._fail(f"Cannot start a VM worker: {why}.")
             case {"exited": int(pid), "status": int(status)}:
                 code = os.waitstatus_to_exitcode(status)
-                how = f"ended with status {code}" if code >= 0 else _killed_by(-code)
+                how = f"exited with status {code}" if code >= 0 else _killed_by(-code)
                 self._exits.pop(pid)(how, code if code >= 0 else None)
 
     def _fail(self, why: str) -> None:
@@ -164,7 +164,7 @@ class WarmParent:
             answer.set_exception(NotReady(why))
 
     def _lost(self) -> None:
-        """Without it there is no worker: the kernel kills them before it lets us reap it."""
+        """Reap the server and fail all workers. The kernel kills them before it can be reaped."""
         if self._is_lost:
             return
         self._is_lost = True
@@ -172,25 +172,25 @@ class WarmParent:
             self._loop.remove_reader(self._link)
         os.waitpid(self.pid, 0)
         while self._asked:
-            self._fail("The warm parent of the VM workers is gone.")
+            self._fail("The fork server for VM workers has exited.")
         exits, self._exits = self._exits, {}
         for exited in exits.values():
-            exited("was lost with the warm parent of the VM workers", None)
+            exited("was killed because the fork server exited", None)
 
 
 def _ignore(how: str, status: int | None) -> None:
-    """How an unwanted worker ends is of no interest."""
+    """Ignore the exit of a worker that is no longer needed."""
 
 
 def _killed_by(number: int) -> str:
     return f"was killed by {signal.Signals(number).name}"
 
 
-# What follows runs in the warm parent and its children.
+# The code below runs in the fork server and its children.
 
 
 def _become_warm_parent(link: socket.socket, agent_fd: int, agent_pid: int) -> NoReturn:
-    """In the forked child: keep the link and the pipe, forget all else that the agent has open."""
+    """Run the server in the forked child, after closing the agent's other descriptors."""
     status = EXIT_FAILED
     try:
         _die_with(agent_pid)
@@ -200,7 +200,7 @@ def _become_warm_parent(link: socket.socket, agent_fd: int, agent_pid: int) -> N
         kept = {0, 1, 2, link.fileno(), agent_fd, null}
         _close_all_but(kept | _plugged(null, kept))
         os.dup2(null, 0)
-        os.dup2(2, 1)  # what is printed by mistake must not look like the agent's own words
+        os.dup2(2, 1)  # keep stray prints out of the agent's stdout
         os.close(null)
         gc.freeze()
         _Nursery(link, agent_fd).serve()
@@ -212,7 +212,7 @@ def _become_warm_parent(link: socket.socket, agent_fd: int, agent_pid: int) -> N
 
 
 class _Nursery:
-    """Forks workers on request and tells the agent when they end."""
+    """Forks workers on request and reports their exits to the agent."""
 
     def __init__(self, link: socket.socket, agent_fd: int) -> None:
         self._link = link
@@ -275,7 +275,7 @@ class _Nursery:
 def _become_worker(
     order: dict[str, Any], fds: list[int], agent_fd: int, parent_pid: int
 ) -> NoReturn:
-    """In the forked child: run one VM's guest to its end."""
+    """Run one VM's worker in the forked child, then exit."""
     status = EXIT_FAILED
     try:
         _die_with(parent_pid)
@@ -329,10 +329,10 @@ def _order_of(order: dict[str, Any]) -> WorkerOrder:
 
 
 def _die_with(parent_pid: int) -> None:
-    """The second line: the kernel kills this process when its parent dies."""
+    """Have the kernel kill this process when its parent dies, as a backup for the pipe."""
     ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
     if os.getppid() != parent_pid:
-        os._exit(EXIT_FAILED)  # it died before the line above
+        os._exit(EXIT_FAILED)  # the parent died before prctl took effect
 
 
 def _name(name: str) -> None:
@@ -344,15 +344,15 @@ def _default_signals() -> None:
     signal.pthread_sigmask(signal.SIG_SETMASK, ())
     for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGCHLD, signal.SIGUSR1, signal.SIGUSR2):
         signal.signal(number, signal.SIG_DFL)
-    # Ctrl-C reaches a terminal's whole group: it is the agent that ends its workers.
+    # Ctrl-C signals the whole process group; leave it to the agent to stop its workers.
     signal.signal(signal.SIGINT, signal.SIG_IGN)
 
 
 def _plugged(null: int, kept: set[int]) -> set[int]:
-    """The pipes that the agent has open, each closed, but its number still taken.
+    """Replace inherited pipes with /dev/null, and return their descriptor numbers.
 
-    libuv, if a loop of it was ever made before, closes two pipes by their numbers after each fork:
-    those must never come to be the numbers of what a worker is given.
+    Once a libuv loop has existed, libuv closes two pipes by number after every fork. Those numbers
+    must never be reused for descriptors that are passed to a worker.
     """
     pipes = set()
     for path in list(Path("/proc/self/fd").iterdir()):
@@ -370,4 +370,4 @@ def _close_all_but(kept: set[int]) -> None:
             try:
                 os.close(fd)
             except OSError:
-                pass  # the one with which the directory was read
+                pass  # the descriptor used to list the directory

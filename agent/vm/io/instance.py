@@ -1,4 +1,4 @@
-"""One VM of this node as its edge has it: memory, worker and disks, and who is using them."""
+"""The I/O layer's record of one VM: its memory, worker and disks, and the tasks that use them."""
 
 import asyncio
 from dataclasses import dataclass, field
@@ -15,7 +15,7 @@ from protocol.names import Hold, Verify, VmSpec
 
 @dataclass(slots=True, eq=False)
 class Watch:
-    """Somebody who watches a guest's writes: asked to end it, and it is over."""
+    """A handle on a running write sampler: set `stop`, then wait for `finished`."""
 
     stop: asyncio.Event = field(default_factory=asyncio.Event)
     over: asyncio.Event = field(default_factory=asyncio.Event)
@@ -23,7 +23,7 @@ class Watch:
 
 @dataclass(slots=True)
 class Vm:
-    """One VM that is here, or on its way. `uses` keeps its memory while threads work on it."""
+    """One local or incoming VM. Its memory stays mapped until all jobs in `uses` are done."""
 
     spec: VmSpec
     memory: VmMemory | None = None
@@ -34,35 +34,35 @@ class Vm:
     making: asyncio.Task[None] | None = None
     uses: set[asyncio.Future[Any]] = field(default_factory=set)
     watches: set[Watch] = field(default_factory=set)
-    """Who watches what the guest writes, and so uses what finds it."""
+    """Running write samplers, which use the VM's dirty tracker."""
 
     look: asyncio.Future[Runs] | None = None
-    """The last one at what the guest wrote, which its worker has to live to see."""
+    """The final dirty scan. The worker must stay alive until it completes."""
 
     is_ending: bool = False
     lacks_pages: bool = False
-    """Some of its pages have not come: whoever reads one in this process makes it one of zeros."""
+    """Post-copy pages are missing. Reading one in this process would turn it into a zero page."""
 
     is_unwanted: bool = False
     is_moved: bool = False
     image: Hashes | None = None
-    """Of its pages, if this node had kept them; until the source has been told, or is not to be."""
+    """Page hashes of a cached memory image, until they are sent to the source or not needed."""
 
     has_old_pages: bool = False
     seen_at_s: float = 0.0
     seen_bytes: int = 0
 
     def is_wanted(self) -> bool:
-        """Whether long work on its memory is worth going on with; asked from any thread."""
+        """Return whether long-running work on its memory should continue. Thread-safe."""
         return not self.is_ending
 
     def use(self, job: asyncio.Future[Any]) -> None:
-        """Keep the memory until `job` has ended, whoever stops waiting for it."""
+        """Keep the memory mapped until `job` is done, even if its caller is cancelled."""
         self.uses.add(job)
         job.add_done_callback(self.uses.discard)
 
     async def end_watches(self) -> None:
-        """Afterwards nobody else looks for the guest's writes: what one finds is lost to others."""
+        """Stop all samplers. A dirty scan consumes dirty bits, so only one user may run scans."""
         watches = list(self.watches)
         for watch in watches:
             watch.stop.set()
@@ -74,14 +74,14 @@ class Vm:
             self.worker = spawned.result()
 
     async def digest(self, verify: Verify, missing: PageMap | None = None) -> bytes:
-        """The hash of its pages but the `missing`, taken in a thread that keeps them."""
-        assert self.memory is not None, "only a VM with memory is compared"
-        assert missing is not None or not self.lacks_pages, "what has not come cannot be hashed"
+        """Hash all pages except `missing` in a thread, keeping the memory mapped meanwhile."""
+        assert self.memory is not None, "the VM has no memory"
+        assert missing is not None or not self.lacks_pages, "cannot hash missing pages"
         sampled = verify is Verify.SAMPLED
         job = asyncio.create_task(asyncio.to_thread(self.memory.digest, sampled, missing))
         self.use(job)
         return await asyncio.shield(job)
 
     def look_from_now(self, written_bytes: int) -> None:
-        """The next look at the guest's rate counts from here."""
+        """Start a new interval for measuring the guest's write rate."""
         self.seen_at_s, self.seen_bytes = boottime(), written_bytes

@@ -1,5 +1,6 @@
-"""A folder of this machine that VMs use like a shared volume: for what stays on a node, and for
-what leaves the cluster. Its virtual disks are files that other hypervisors open, too.
+"""A local folder with the interface of a shared volume, for node-local saved states and exports.
+
+Its virtual disks are VHD files that other hypervisors can open.
 """
 
 import asyncio
@@ -16,14 +17,14 @@ from protocol.names import Epoch, VmName, VolumeName
 
 
 class LocalDisk:
-    """An open virtual disk. Each call is a thread's, so that no loop waits for a disk."""
+    """An open local VHD. I/O runs in threads, so that it never blocks an event loop."""
 
     def __init__(self, fd: int, size_bytes: int) -> None:
         self.size_bytes = size_bytes
         self._fd = fd
 
     async def read_into(self, offset: int, into: memoryview) -> None:
-        """Raises `OSError` if the file has become shorter."""
+        """Fill `into` from `offset`. Raises OSError if the file has been truncated."""
         done = 0
         while done < len(into):
             got = await asyncio.to_thread(os.preadv, self._fd, [into[done:]], offset + done)
@@ -48,7 +49,7 @@ class LocalDisk:
 
 
 class LocalFolder:
-    """What a `VhdFolder` is, below `root`. Epochs guard nothing here: only this node writes it."""
+    """A `VhdFolder` under `root`. It ignores epochs, because only this node writes to it."""
 
     def __init__(self, root: Path) -> None:
         self.root = root
@@ -65,7 +66,7 @@ class LocalFolder:
             named = parse(os.pread(fd, FOOTER_BYTES, size_bytes)).size_bytes
             if named != size_bytes:
                 raise Refused(
-                    f"{self._at(path)} holds {size_bytes} bytes, and its footer says {named}."
+                    f"{self._at(path)} has {size_bytes} bytes, but its footer says {named}."
                 )
         except BaseException:
             os.close(fd)

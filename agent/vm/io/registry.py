@@ -1,4 +1,4 @@
-"""The VMs of this node: their memory, their workers, and what is seen of them."""
+"""Executes the core's VM actions: manages the memory, workers and disks of this node's VMs."""
 
 import asyncio
 import contextlib
@@ -39,13 +39,14 @@ from protocol.workload import DISK_WORKLOADS, disk_bytes
 T = TypeVar("T")
 
 LINGER_S = 0.005
-"""So long a held worker outlives the switch of a post-copy. To take down its page table keeps a
-processor busy, which on one machine the target wants at that moment.
+"""How long a paused source worker outlives a post-copy switchover.
+
+Tearing down its page table takes CPU time, which a target on the same machine needs at that moment.
 """
 
 
 class Vms:
-    """Makes, holds, watches and ends VMs as the core wants it."""
+    """Creates, pauses, monitors and destroys VMs, and reports the results as events."""
 
     def __init__(
         self,
@@ -75,10 +76,10 @@ class Vms:
     def get(self, name: VmName) -> Vm | None:
         return self._vms.get(name)
 
-    # ---- making and ending
+    # ---- creating and destroying
 
     def create(self, name: VmName, epoch: Epoch, spec: VmSpec, holds: Hold) -> None:
-        """Ends in VmCreated or VmFailed."""
+        """Create a VM. Completes with `VmCreated` or `VmFailed`."""
         vm = self._vms[name] = Vm(spec, holds=holds)
         vm.making = self._spawn(self._create(name, vm, epoch))
 
@@ -93,13 +94,15 @@ class Vms:
             self._feed(VmCreated(name))
 
     def reserve(self, name: VmName, spec: VmSpec, holds: Hold) -> Vm:
-        """A VM whose pages will come from elsewhere; `make` it with boot=False."""
+        """Register an incoming VM. Follow up with `provision(boot=False)`."""
         vm = self._vms[name] = Vm(spec, holds=holds)
         return vm
 
     async def make(self, name: VmName, vm: Vm, epoch: Epoch, *, boot: bool) -> None:
-        """Memory and worker; the memory is populated first, so that no copy waits for it, unless
-        nobody will write it. What was saved is read before its worker begins.
+        """Allocate the VM's memory, restore any saved state, and start its worker.
+
+        Memory is populated up front so that copying does not wait for page faults, unless it will
+        never be written.
         """
         is_saved = vm.spec.saved is not None
         if boot or is_saved:
@@ -131,7 +134,7 @@ class Vms:
                 died=lambda reason: self._died(name, vm, reason),
             )
         )
-        # To its end, whatever becomes of the VM: a worker that nobody knows of is ended by nobody.
+        # Let the spawn finish even on cancellation, or the worker would be leaked.
         spawning.add_done_callback(vm.keep_worker)
         vm.use(spawning)
         worker = await asyncio.shield(spawning)
@@ -142,7 +145,7 @@ class Vms:
         vm.look_from_now(worker.bytes_written)
 
     async def open_disk(self, name: VmName, vm: Vm, epoch: Epoch, *, boot: bool = False) -> None:
-        """The VM's disks under `epoch`, and served from now on if its worker is there."""
+        """Open the VM's disks at `epoch`, and serve them if its worker exists."""
         if vm.is_ending or not (vm.spec.volumes or vm.spec.workload.name in DISK_WORKLOADS):
             return
         disk = vm.disk = DiskOfVm(name, vm.spec, self._storage, self._feed)
@@ -151,7 +154,7 @@ class Vms:
             await disk.serve(vm.worker)
 
     async def _memory(self, name: VmName, vm: Vm) -> VmMemory:
-        """What this node has kept of the VM, or as many zero pages."""
+        """Return the VM's cached memory image, or new zero-filled memory."""
         kept = self._kept.take(name, vm.spec.memory_bytes)
         vm.has_old_pages = kept is not None
         if kept is not None:
@@ -160,20 +163,20 @@ class Vms:
         return VmMemory.create(name, vm.spec.memory_bytes)
 
     def _used_beside(self, vm: Vm) -> int:
-        """What the other VMs of this node take, those on their way included."""
+        """Return the memory in bytes of all other VMs, including incoming ones."""
         return sum(other.spec.memory_bytes for other in self._vms.values() if other is not vm)
 
     async def _in_thread(self, vm: Vm, work: Callable[..., T], *args: object) -> T:
         return await self._using(vm, asyncio.to_thread(work, *args))
 
     async def _using(self, vm: Vm, work: Coroutine[Any, Any, T]) -> T:
-        """With the VM's memory, which stays until the work has ended."""
+        """Run `work`, keeping the VM's memory mapped until it is done."""
         job = asyncio.create_task(work)
         vm.use(job)
         return await asyncio.shield(job)
 
     async def destroy(self, name: VmName, moved: bool = False) -> None:
-        """Ends in VmDestroyed, also when there is nothing."""
+        """Destroy a VM. Completes with `VmDestroyed`, even if it does not exist."""
         vm = self._vms.get(name)
         if vm is not None:
             vm.is_unwanted, vm.is_moved = True, moved
@@ -181,16 +184,16 @@ class Vms:
         self._feed(VmDestroyed(name))
 
     async def discard(self, name: VmName, vm: Vm) -> None:
-        """Give back what `make` had already taken when it failed."""
+        """Release the VM's resources and forget it, e.g. after `provision` has failed."""
         await self._give_back(name, vm)
         self._forget(name, vm)
 
     async def end_all(self) -> None:
-        """End every VM without a word to the core: for an incarnation that is over."""
+        """Destroy all VMs without notifying the core, when the incarnation ends."""
         await asyncio.gather(*(self._end(name, vm) for name, vm in sorted(self._vms.items())))
 
     def abandon(self) -> None:
-        """The program ends: its workers end with it, and nobody is left to hear of that."""
+        """Forget all VMs at process exit. Their workers exit with the agent."""
         self._vms.clear()
 
     async def _end(self, name: VmName, vm: Vm) -> None:
@@ -207,10 +210,10 @@ class Vms:
         await self.discard(name, vm)
 
     async def _give_back(self, name: VmName, vm: Vm) -> None:
-        vm.is_ending = True  # from here on there is nothing to look at
+        vm.is_ending = True  # excludes the VM from monitoring
         if vm.worker is not None:
             vm.worker.destroy()
-        if vm.disk is not None:  # before the worker's ring goes, and the word that it has stopped
+        if vm.disk is not None:  # before the ring is closed and the stop is reported
             await vm.disk.end()
         if vm.worker is not None:
             await vm.worker.destroyed()
@@ -218,7 +221,7 @@ class Vms:
             await self._kept.keep(name, vm.memory, self._used_beside(vm))
         elif vm.memory is not None:
             await asyncio.to_thread(vm.memory.close)
-        # Not left to the collector of cycles, which would keep the mapping.
+        # Drop the references now; waiting for the cycle collector would keep the mapping alive.
         vm.worker = vm.memory = vm.disk = None
 
     def _forget(self, name: VmName, vm: Vm) -> None:
@@ -227,19 +230,19 @@ class Vms:
             self._storage.unregister(name)
 
     def _died(self, name: VmName, vm: Vm, reason: str) -> None:
-        """A worker ended by itself. While the VM is being made, `make` hears of it."""
+        """Handle an unexpected worker exit. During creation, `provision` handles it instead."""
         if vm.making is None and self._vms.get(name) is vm:
             self._spawn(self._bury(name, vm, reason))
 
     async def _bury(self, name: VmName, vm: Vm, reason: str) -> None:
         await self._end(name, vm)
-        if not vm.is_unwanted:  # else VmDestroyed says it, and the name may be a new VM's by now
+        if not vm.is_unwanted:  # else VmDestroyed reports it, and the name may have been reused
             self._feed(VmFailed(name, reason))
 
     # ---- saving
 
     def save(self, name: VmName, epoch: Epoch) -> None:
-        """Write the pages of a guest that stands. Ends in StateWritten or StateNotWritten."""
+        """Save a paused guest's memory. Completes with `StateWritten` or `StateNotWritten`."""
         vm = self._vms.get(name)
         if vm is not None and vm.memory is not None and not vm.is_ending:
             self._spawn(self._save(name, vm, epoch, vm.memory))
@@ -254,17 +257,17 @@ class Vms:
             self._feed(StateWritten(name))
 
     async def remove_state(self, name: VmName, spec: VmSpec) -> None:
-        """What cannot be removed is replaced by what is saved next."""
+        """Delete a saved state, ignoring errors: the next save replaces any leftover."""
         with contextlib.suppress(ClusterError, OSError):
             await self._storage.forget(name, spec)
 
-    # ---- moving files
+    # ---- storage migration
 
     def mirror(self, order: MirrorStorage) -> None:
-        """Its steps are StorageCopied, StorageStands or MirrorFailed."""
+        """Start a storage move, which reports its progress, completion or failure as events."""
         vm = self._vms.get(order.vm)
         if vm is None or vm.disk is None or vm.is_ending:
-            self._feed(MirrorFailed(order.vm, order.move, "its disks are not open here"))
+            self._feed(MirrorFailed(order.vm, order.move, "its disks are not open on this node"))
         else:
             vm.disk.mirror(order)
 
@@ -279,17 +282,19 @@ class Vms:
             vm.spec = spec
             vm.disk.switch(move, spec)
 
-    # ---- holding and watching
+    # ---- pausing and monitoring
 
     def set_holds(self, name: VmName, epoch: Epoch, holds: Hold) -> None:
-        """Ends in GuestPaused when the first hold, an attempt's or an operator's comes, and in
-        GuestResumed when the last goes.
+        """Replace the VM's holds.
+
+        Emits `GuestPaused` when the first hold, a migration hold or an operator hold is added, and
+        `GuestResumed` when the last hold is released.
         """
         vm = self._vms.get(name)
         if vm is None or vm.worker is None or vm.is_ending:
             return
         if Hold.ATTEMPT in holds & ~vm.holds:
-            os.sched_yield()  # without haste: who was told of the pause reads that before it
+            os.sched_yield()  # without a boost, lets the peer read the pause notice first
         ordered_s = boottime()
         was, vm.holds = vm.holds, holds
         if vm.disk is not None:
@@ -298,7 +303,7 @@ class Vms:
                 vm.disk.shut(False)
         vm.worker.set_holds(holds, epoch)
         if not holds and Hold.ATTEMPT in was:
-            os.sched_yield()  # a worker that was woken on this processor need not wait for us
+            os.sched_yield()  # lets a worker that was woken on this CPU run at once
         asked_anew = bool(holds & ~was & (Hold.ATTEMPT | Hold.OPERATOR))
         if bool(was) == bool(holds) and not asked_anew:
             return
@@ -307,7 +312,10 @@ class Vms:
         vm.watching = self._spawn(self._watch(name, vm, vm.worker, ordered_s))
 
     def set_throttle(self, name: VmName, share: float) -> None:
-        """What its guest loses of its time; of a VM that goes nobody asks any more."""
+        """Set the fraction of CPU time taken from the guest.
+
+        Ignored if the VM is being destroyed.
+        """
         vm = self._vms.get(name)
         if vm is not None and vm.worker is not None and not vm.is_ending:
             vm.worker.set_throttle(share)
@@ -329,10 +337,10 @@ class Vms:
                 ago_s = boottime() - worker.changed_ns / 1e9 if worker.has_guest else 0.0
                 self._feed(GuestResumed(name, ago_s))
         except WorkerDied:
-            return  # the core hears VmFailed
+            return  # reported as VmFailed
 
     def end_guest(self, name: VmName) -> None:
-        """The VM is another node's: its worker ends and its disks close, its pages stay."""
+        """Kill the worker and close the disks of a VM that has moved away, but keep its memory."""
         vm = self._vms.get(name)
         if vm is None or vm.is_ending:
             return
@@ -350,13 +358,13 @@ class Vms:
             vm.use(ending)
 
     def wake_all(self) -> None:
-        """The lease has begun again: have every worker look at once."""
+        """Wake all workers after the lease has been regained."""
         for vm in self._vms.values():
             if vm.worker is not None:
                 vm.worker.wake()
 
     def observe(self) -> Iterator[GuestObserved]:
-        """A look at every guest. The rate is over the time since the last look."""
+        """Yield the status of every guest, with its write rate since the previous call."""
         for name, vm in sorted(self._vms.items()):
             worker = vm.worker
             if worker is None or vm.making is not None or vm.is_ending:

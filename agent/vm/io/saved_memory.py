@@ -1,4 +1,4 @@
-"""The pages of a VM into a file and back, while its guest stands."""
+"""Writes the memory of a paused VM to a file, and reads it back."""
 
 import asyncio
 from collections.abc import Callable
@@ -15,7 +15,7 @@ AT_ONCE_BYTES = 4 << 20
 
 @dataclass(frozen=True, slots=True)
 class Standing:
-    """A VM whose guest stands; long work on its memory ends once it `is_wanted` no more."""
+    """A paused VM. Long-running work on its memory is aborted once `is_wanted` returns False."""
 
     vm: VmName
     epoch: Epoch
@@ -25,12 +25,13 @@ class Standing:
 
     def check(self) -> None:
         if not self.is_wanted():
-            raise Refused(f"{self.vm} is being ended.")
+            raise Refused(f"{self.vm} is being stopped.")
 
 
 async def write_memory(folder: VhdFolder, one: Standing) -> None:
-    """All pages, and last what tells that they are whole. In a new file what is not written is
-    zero. Raises ClusterError or OSError, also once it is not wanted any more.
+    """Write all pages, skipping zero chunks, then the metadata that marks the state complete.
+
+    Raises ClusterError or OSError on failure or cancellation.
     """
     vm, epoch, spec, memory = one.vm, one.epoch, one.spec, one.memory
     await folder.remove_folder(spec.home, state_folder(vm))
@@ -50,14 +51,17 @@ async def write_memory(folder: VhdFolder, one: Standing) -> None:
 
 
 async def read_memory(folder: VhdFolder, one: Standing) -> None:
-    """Every page as it was; raises as `write_memory` does, and `Refused` for what is damaged."""
+    """Restore all pages and verify their digest.
+
+    Raises like `write_memory`, and `Refused` if the saved state is damaged.
+    """
     vm, epoch, spec, memory = one.vm, one.epoch, one.spec, one.memory
     told = await folder.read_text(spec.home, description_path(vm))
     digest = digest_in(told, vm, spec)
     disk = await folder.open_vhd(spec.home, memory_path(vm), vm, epoch)
     try:
         if disk.size_bytes != memory.memory_bytes:
-            raise Refused(f"The saved state of {vm} has {disk.size_bytes} bytes of memory.")
+            raise Refused(f"The saved state of {vm} has the wrong size: {disk.size_bytes} bytes.")
         for start in range(0, memory.memory_bytes, AT_ONCE_BYTES):
             one.check()
             end = min(start + AT_ONCE_BYTES, memory.memory_bytes)
@@ -66,6 +70,6 @@ async def read_memory(folder: VhdFolder, one: Standing) -> None:
         await disk.close()
     if await asyncio.to_thread(memory.digest, False) != digest:
         raise Refused(
-            f"The saved state of {vm} is damaged: its pages are not those that were written."
-            " Discard it, and the VM starts anew."
+            f"The saved state of {vm} is damaged: its checksum does not match. Discard it to boot "
+            "the VM from scratch."
         )

@@ -1,4 +1,4 @@
-"""One move of a VM's files to another volume: opens the new place, copies, and leaves either."""
+"""The I/O of a storage migration: open the new files, mirror and copy, then close one side."""
 
 import asyncio
 from collections.abc import Callable, Coroutine, Sequence
@@ -14,11 +14,11 @@ from protocol.errors import ClusterError
 OPEN_WITHIN_S = 30.0
 SAY_EACH_S = 0.25
 END_WITHIN_S = 5.0
-"""A volume that is away keeps its files open until it is back; nobody waits for that."""
+"""An unavailable volume keeps its files open until it returns. Shutdown does not wait for that."""
 
 
 class Relocation:
-    """Begun once; ended by `leave` or `switch`. It belongs to the agent's loop."""
+    """One storage move, on the agent's loop. Call `begin` once, then `abort` or `commit`."""
 
     def __init__(
         self,
@@ -56,7 +56,7 @@ class Relocation:
             while not self._opening.done():
                 done, _ = await asyncio.wait({self._opening}, timeout=OPEN_WITHIN_S)
                 if not done:
-                    self._trouble(f"its files cannot be opened within {OPEN_WITHIN_S:g} s")
+                    self._trouble(f"its files could not be opened within {OPEN_WITHIN_S:g} s")
             fresh = self._opening.result()
             self._is_mirrored = True
             await self._storage.run(self._copy(fresh))
@@ -68,7 +68,7 @@ class Relocation:
             self._say(StorageStands(order.vm, order.move))
 
     async def _copy(self, fresh: OpenDisks) -> None:
-        """On the loop of the disks. All disks are mirrored before anything is copied."""
+        """Start mirroring all disks, then copy them. Runs on the disk thread's event loop."""
         for disk, there in zip(self._disks, fresh.disks, strict=True):
             disk.mirror(there, self._heard_trouble)
         for disk in self._disks:
@@ -83,7 +83,7 @@ class Relocation:
             self._loop.call_soon_threadsafe(self._say, StorageCopied(*words))
 
     def _heard_trouble(self, reason: str) -> None:
-        if reason not in self._troubles:  # each request that waits says it
+        if reason not in self._troubles:  # every blocked request reports the same error
             self._troubles.add(reason)
             self._loop.call_soon_threadsafe(self._trouble, reason)
 
@@ -97,23 +97,26 @@ class Relocation:
     # ---- the decision
 
     def leave(self) -> None:
-        """The old place it is."""
+        """Keep the old location and close the new one."""
         self._over(self._leave())
 
     def switch(self) -> None:
-        """The new place it is."""
-        assert self._is_mirrored, "the store decides for what was mirrored"
+        """Switch to the new location and close the old one."""
+        assert self._is_mirrored, "only a mirrored move can be committed"
         self._over(self._switch())
 
     async def ended(self, at_once: bool = False) -> None:
-        """Wait until nothing of the place that was left is used any more; or not for long."""
+        """Wait until the abandoned location is closed, aborting an undecided move first.
+
+        With `bounded`, wait at most `CLOSE_TIMEOUT_S`.
+        """
         if self._end is None:
             self.leave()
         assert self._end is not None
         await asyncio.wait({self._end}, timeout=END_WITHIN_S if at_once else None)
 
     def _over(self, end: Coroutine[Any, Any, None]) -> None:
-        assert self._end is None, "it is decided once"
+        assert self._end is None, "the move is already decided"
         self._is_over = True
         self._end = asyncio.create_task(end)
 
@@ -134,7 +137,7 @@ class Relocation:
 
 
 async def _without(disk: MirroredDisk, there: VirtualDisk) -> None:
-    """Close the place, whether it has come to be one or was only opened."""
+    """Close `destination`, whether it is already a mirror or was only opened."""
     if disk.is_mirrored_in(there):
         await disk.leave()
     else:

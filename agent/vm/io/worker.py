@@ -1,7 +1,7 @@
-"""The VM worker: the process in which one VM's guest runs, under the holds and lease of its agent.
+"""The VM worker: the process that runs one guest, subject to the agent's holds and lease.
 
-At every boundary it asks whether the guest may go on. It stops by itself when the lease ends, and
-exits when its agent is gone, whatever else happens to either of them.
+It checks between steps whether the guest may continue. It pauses the guest by itself when the lease
+expires, and exits when the agent is gone.
 """
 
 import math
@@ -36,20 +36,22 @@ EXIT_AGENT_GONE = 3
 
 _REST_MIN_S = 0.001
 _REST_MAX_S = 0.01
-"""How long a worker goes at most without a beat while nothing but time can set it going."""
+"""Maximum sleep between progress updates when no event will wake the worker."""
 
 _DEBT_MAX_S = 0.02
-"""A guest that was kept from the processor makes up for at most this much time."""
+"""A guest that was starved of CPU catches up on at most this much work."""
 
 
 @dataclass(frozen=True, slots=True)
 class WorkerOrder:
-    """What a worker is to run, and how.
+    """The configuration of a worker.
 
-    `boot` fills the memory and starts the guest anew; without it the guest goes on from its
-    registers, once they have come. `tracker` is `kernel` or `map`. `disk_bytes`: of the disk that
-    its guest uses, 0 for none. `may_miss`: its guest may have to run before all its pages are here.
-    `cable`: how its clients reach it where no interface can be made that moves.
+    - `boot`: fill the memory and boot the guest. Otherwise it continues from its registers once
+      they have arrived.
+    - `tracker`: the dirty tracker, `kernel` or `map`.
+    - `disk_bytes`: size of the guest's disk; 0 for none.
+    - `may_miss`: the guest may have to run before all its pages have arrived (post-copy).
+    - `cable`: the proxy tunnel for its clients, on fabrics without movable interfaces.
     """
 
     spec: VmSpec
@@ -62,8 +64,10 @@ class WorkerOrder:
 
 @dataclass(frozen=True, slots=True)
 class Shared:
-    """What a worker shares with its agent. `marks` only where guests mark the pages they write,
-    `ring` only with a disk, `watch_fd` (a socket) only where pages may be missing.
+    """The memory and descriptors that a worker shares with its agent.
+
+    `marks` is set only with the `map` tracker, `ring` only with a disk, and `watch_fd` (a socket)
+    only if pages may be missing.
     """
 
     memory: VmMemory
@@ -79,11 +83,11 @@ class Shared:
 
 
 class AgentGone(Exception):
-    """The pipe that only the agent holds open has ended."""
+    """The agent's liveness pipe was closed."""
 
 
 class Worker:
-    """Runs one guest until its agent is gone or kills it."""
+    """Runs one guest until the agent exits or kills it."""
 
     def __init__(self, order: WorkerOrder, shared: Shared) -> None:
         self._order = order
@@ -120,12 +124,12 @@ class Worker:
         return ProxiedAdapter(order.spec.address, order.cable, lambda: control.granted_epoch)
 
     def run(self) -> int:
-        """The exit status of the worker's process."""
+        """Run the guest, and return the exit status of the process."""
         try:
             if self._order.boot:
                 self._fill()
             if self._order.spec.workload.name == "idle":
-                return self._end(EXIT_DONE, "The memory is filled, and an idle guest does no more.")
+                return self._end(EXIT_DONE, "The memory is filled; an idle guest needs no worker.")
             if self._adapter is not None:
                 self._adapter.make()
             self._track()
@@ -147,24 +151,24 @@ class Worker:
         self._guest.boot(spec.seed)
 
     def _plug_in(self) -> None:
-        """Clients reach the guest for as long as it may run."""
+        """Connect the network adapter, for as long as the guest may run."""
         if self._adapter is not None and self._connections is not None:
-            ease(THIS_THREAD)  # many connections take longer than haste may last
+            ease(THIS_THREAD)  # restoring many connections can exceed the boost limit
             left_s = self._shared.lease.end_s - boottime_ns() / 1e9
             self._adapter.plug_in(self._connections.stored, left_s)
 
     def _pull_out(self) -> None:
-        """Before it is said that the guest stands: its connections lie in its pages then."""
+        """Disconnect the adapter and save its connections to memory, before reporting a pause."""
         if self._adapter is not None and self._connections is not None:
-            ease(THIS_THREAD)  # as in `_plug_in`
+            ease(THIS_THREAD)  # as in `_connect_adapter`
             self._adapter.pull_out(self._connections.store, self._connections.room_bytes)
 
     def _track(self) -> None:
-        """Map every page before it is tracked, so that no first write waits for a page fault."""
+        """Map all pages, then start dirty tracking, so that first writes do not fault pages in."""
         memory = self._shared.memory
         memory.map_populated(self._go_on_populating)
         if self._order.tracker == KERNEL:
-            self._uffd = self._watch(memory)  # open until the end
+            self._uffd = self._watch(memory)  # stays open until exit
         self._control.set_address(memory.address)
 
     def _watch(self, memory: VmMemory) -> int:
@@ -172,7 +176,7 @@ class Worker:
             try:
                 uffd = watch_missing(memory.address, memory.memory_bytes)
             except OSError:
-                pass  # an older kernel: the agent gets no descriptor, and knows that
+                pass  # older kernel: the agent notices that it gets no descriptor
             else:
                 uffd_missing.hand_over(self._shared.watch_fd, uffd)
                 return uffd
@@ -183,7 +187,7 @@ class Worker:
         return True
 
     def _stand(self) -> Command:
-        """The guest stands still until it may run; the command under which it then does."""
+        """Stay paused until the guest may run, and return the command that allows it."""
         answered = None
         while True:
             self._settle()
@@ -194,12 +198,13 @@ class Worker:
             if command.sequence != answered:
                 self._answer(command, WorkerState.PAUSED, now_ns)
                 answered = command.sequence
-            # A hold ends by a command, which wakes; a new lease does not.
+            # A command wakes the worker, but a lease renewal does not, so poll for that.
             self._rest(None if command.holds else _REST_MAX_S)
 
     def _go(self, command: Command) -> None:
-        """The guest runs until it may not: a step, a boundary, a step. What is taken from a
-        throttled one is no time of its own: it owes nothing for it.
+        """Step the guest at its workload's rate until it must pause.
+
+        Throttled time does not accrue work, so the guest does not catch up on it.
         """
         control, lease, guest = self._control, self._shared.lease, self._guest
         answered, turns, owed = None, Turns(boottime_ns()), 1.0
@@ -227,35 +232,38 @@ class Worker:
             command = control.command
 
     def _step(self, budget: int) -> int:
-        """One step; what it asks of the disk is begun under the epoch that it stamped."""
+        """Run one step, and submit its disk requests at the epoch that the guest stamped on
+        them.
+        """
         self._guest.epoch = epoch = self._control.epoch
         if self._disk is None:
             return self._guest.step(budget)
         self._settle()
         done = self._guest.step(budget)
-        # A step may take long, at a page that is not here yet: what it asked for goes out only
-        # while the lease lasts, else with the next step.
+        # A step can block for long on a missing page. Submit its requests only if the lease is
+        # still valid; otherwise they go out with the next step.
         if may_run(Hold.NONE, self._shared.lease.end_s, boottime_ns() / 1e9):
             self._disk.begin(epoch)
         return done
 
     def _settle(self) -> None:
-        """Bring the disk's answers in, and say so when there are no more to come."""
+        """Deliver disk completions, and notify the agent when none is outstanding."""
         if self._disk is not None and self._disk.settle():
             os.eventfd_write(self._shared.reply_fd, 1)
 
     def _until_owed_s(self, owed: float, done: int) -> float:
         if owed >= 1:
             waits = self._disk is not None or self._adapter is not None
-            return _REST_MAX_S if waits and not done else 0.0  # others have to answer, or to ask
+            return _REST_MAX_S if waits and not done else 0.0  # waiting for the disk or a client
         due_s = (1 - owed) / self._units_per_s
         return min(max(due_s, _REST_MIN_S), _REST_MAX_S)
 
     def _rest(self, longest_s: float | None, *, is_open: bool = False) -> None:
-        """Wait for a command, at most so long, or for a client if it `is_open`; leave with the
-        agent.
+        """Wait for a command or, if `is_open`, a client.
+
+        Raises AgentGone if the agent has exited.
         """
-        if self._has_answered:  # it may have been told in haste, which lasts for one step
+        if self._has_answered:  # a boost for a command lasts only until it is answered
             self._has_answered = False
             ease(THIS_THREAD)
         timeout_ms = None if longest_s is None else math.ceil(longest_s * 1000)

@@ -1,4 +1,4 @@
-"""One VM on this node: its guest runs in a worker process, or in none when it is idle."""
+"""The agent's side of a VM worker process."""
 
 import asyncio
 import os
@@ -26,17 +26,17 @@ from protocol.io.realtime import Precedence, hasten
 from protocol.names import Epoch, Hold
 
 Died = Callable[[str], None]
-"""Hears, as a sentence, that a worker ended that nobody had told to."""
+"""Called with a full sentence when a worker exits unexpectedly."""
 
 
 class WorkerDied(NotReady):
-    """The worker that was to do something has ended."""
+    """The worker exited while an operation was waiting for it."""
 
 
 class VmWorker:
-    """The agent's handle on one VM's guest.
+    """The agent's handle on one guest.
 
-    An idle guest needs no process once its memory is filled: this object then stands for it.
+    An idle guest needs no process once its memory is filled. The handle then emulates its state.
     """
 
     def __init__(
@@ -64,7 +64,7 @@ class VmWorker:
         self._loop = asyncio.get_running_loop()
         self._news = asyncio.Event()
         self._sequence = 0
-        self._is_whole = False  # an idle guest whose memory is filled: it needs no process
+        self._is_whole = False  # idle guest with filled memory
         self._ended: str | None = None
         self._ordered_to_end = False
 
@@ -80,7 +80,7 @@ class VmWorker:
         holds: Hold = Hold.NONE,
         died: Died,
     ) -> "VmWorker":
-        """A worker that has begun to fill or to map the memory; await `ready` before anything."""
+        """Start a worker, which fills or maps the memory. Await `wait_ready` before using it."""
         worker = cls(warm, memory, lease, order, died)
         worker.set_holds(holds, epoch)
         worker._loop.add_reader(worker._reply_fd, worker._heard)
@@ -104,12 +104,12 @@ class VmWorker:
 
     @property
     def command_fd(self) -> int:
-        """What wakes the worker, whoever has something for it."""
+        """The eventfd that wakes the worker."""
         return self._command_fd
 
     @property
     def unanswered(self) -> int:
-        """Requests to its disk that are under way, or whose answer is not in its pages yet."""
+        """Number of disk requests that are in flight or whose result is not in guest memory yet."""
         return self.ring.unanswered if self.ring else 0
 
     @property
@@ -126,17 +126,17 @@ class VmWorker:
 
     @property
     def beat_ns(self) -> int:
-        """By the node's clock, of the worker's last boundary; 0 without a worker."""
+        """Node time of the worker's last step boundary; 0 without a worker."""
         return self._control.beat_ns
 
     @property
     def changed_ns(self) -> int:
-        """By the node's clock, of the guest's last pause or resume."""
+        """Node time of the guest's last pause or resume."""
         return self._control.changed_ns
 
     @property
     def epoch(self) -> Epoch:
-        """Under which epoch the guest runs, or was last told to."""
+        """The epoch at which the guest runs or was last told to run."""
         return self._epoch if self._idle else self._control.epoch
 
     @property
@@ -147,9 +147,9 @@ class VmWorker:
         return WorkerState.RUNNING if runs else WorkerState.PAUSED
 
     def set_holds(self, holds: Hold, epoch: Epoch | None = None) -> None:
-        """All that holds the guest from now on; it obeys within its next boundary."""
+        """Replace the guest's holds. They take effect at the next step boundary."""
         if Hold.ATTEMPT in self.holds ^ holds and self.pid is not None and self._ended is None:
-            hasten(self.pid, Precedence.WORKER)  # before the command, whose answer ends that
+            hasten(self.pid, Precedence.WORKER)  # before the command, as its reply ends the boost
         self.holds = holds
         if epoch is not None:
             self._epoch = epoch
@@ -159,39 +159,39 @@ class VmWorker:
 
     @property
     def throttle(self) -> float:
-        """The share of its time that the guest loses."""
+        """The fraction of CPU time taken from the guest."""
         return self._throttle
 
     def set_throttle(self, share: float) -> None:
-        """The guest loses this share of its time from its next boundary on."""
+        """Set the fraction of CPU time taken from the guest, from the next step boundary."""
         self._throttle = share
         if self._command_fd >= 0:
             self._control.set_throttle(share)
         self.wake()
 
     def wake(self) -> None:
-        """Have the worker look at once, which is worth it when the lease has begun again."""
+        """Make the worker recheck its command and the lease immediately."""
         if self._ended is None:
             os.eventfd_write(self._command_fd, 1)
 
     async def ready(self) -> None:
-        """The memory is filled and tracked, and the guest obeys."""
+        """Wait until the memory is filled and tracked and the worker accepts commands."""
         await self._until(self._obeys)
 
     async def paused(self) -> None:
-        """The guest has obeyed the last `set_holds` and stands still."""
+        """Wait until the last `set_holds` is applied and the guest is paused."""
         await self._until(lambda: self._is(WorkerState.PAUSED))
 
     async def resumed(self) -> None:
-        """The guest has obeyed the last `set_holds` and runs."""
+        """Wait until the last `set_holds` is applied and the guest is running."""
         await self._until(lambda: self._is(WorkerState.RUNNING))
 
     async def settled(self) -> None:
-        """The guest stands still, and no request to its disk is unanswered."""
+        """Wait until the guest is paused and has no outstanding disk requests."""
         await self._until(lambda: self._is(WorkerState.PAUSED) and not self.unanswered)
 
     def tracker(self) -> DirtyTracker:
-        """What finds the pages that the guest writes; once it is `ready`."""
+        """Return a dirty tracker for the guest's memory. The worker must be ready."""
         if self._idle:
             return IdleTracker()
         if self._marks is not None:
@@ -201,37 +201,41 @@ class VmWorker:
         return KernelTracker(self.pid, self._control.address, self.memory.pages)
 
     def faults(self) -> Faults | None:
-        """Where its guest waits for missing pages, to be asked for once it is `ready`; None where
-        none may be missing. Whoever asks closes it.
+        """Return the guest's missing-page fault handle, or None if post-copy is unavailable.
+
+        The worker must be ready. The caller must close the handle.
         """
         fd = handed_over(self._watch[0]) if self._watch else None
         return None if fd is None else Faults(fd, self._control.address, self.memory.pages)
 
     def leave_watch(self) -> None:
-        """No page will be missing any more, or none that anybody here brings."""
+        """Close the userfaultfd handover socket once no missing pages will be served."""
         for sock in self._watch:
             sock.close()
         self._watch = ()
 
     @property
     def has_guest(self) -> bool:
-        """Whether it takes a process to run its guest."""
+        """Whether the guest needs a process."""
         return not self._idle
 
     def destroy(self) -> None:
-        """End the worker; the memory stays the caller's."""
+        """Kill the worker. The caller still owns the memory."""
         self._ordered_to_end = True
         if self._ended is None and self.pid is not None:
             self._warm.kill(self.pid)
 
     async def destroyed(self) -> None:
-        """The worker ended, by itself or by `destroy`, and nothing of it is left."""
+        """Wait for the worker to exit, then release the handle's resources."""
         while self._ended is None:
             await self._next_news()
         self._close()
 
     def _obeys(self) -> bool:
-        """A worker that could not fill or track the memory has answered, too: that it ends."""
+        """Return whether the worker has replied.
+
+        ENDED does not count: it means that setup failed.
+        """
         reply = self._control.reply
         return reply.sequence > 0 and reply.state is not WorkerState.ENDED
 

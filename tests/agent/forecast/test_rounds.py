@@ -112,7 +112,7 @@ def test_a_policy_of_rounds_is_followed_to_its_last_round() -> None:
     played = play(load, SPEED, curve, BUILT_IN.find("2008r2"), Seen((), MEMORY_PAGES))
 
     assert len(played.rounds) == 11
-    assert played.reason.startswith("All 10 rounds are used up")
+    assert played.reason.startswith("Reached the limit of 10 rounds")
     assert played.rounds[-1].dirty_pages_at_end == 0
 
 

@@ -62,7 +62,7 @@ def test_what_was_cut_short_before_anything_was_seen_says_so() -> None:
 
     found = answer(watch, Sample((), 1000), 0.0)
 
-    assert found.reason == "A migration of sql01 began before anything was seen."
+    assert found.reason == "A migration of sql01 started before any sample was taken."
 
 
 @pytest.mark.parametrize(
@@ -71,7 +71,7 @@ def test_what_was_cut_short_before_anything_was_seen_says_so() -> None:
 def test_a_vm_that_is_not_here_is_not_watched(fields: dict[str, object]) -> None:
     reason = refusal(running(living()), order(**fields))
 
-    assert reason.startswith("This node has no ")
+    assert "is not on this node at epoch" in reason
 
 
 def test_a_guest_that_stands_still_is_not_watched() -> None:
@@ -79,7 +79,7 @@ def test_a_guest_that_stands_still_is_not_watched() -> None:
     core.vms.vms[VM].holds = Hold.OPERATOR
 
     assert refusal(core, order()) == (
-        "The guest of sql01 stands still (operator): ask when it runs."
+        "The guest of sql01 is paused (operator): try again when it is running."
     )
 
 
@@ -92,7 +92,7 @@ def test_a_migration_has_the_tracker_to_itself() -> None:
 
 @pytest.mark.parametrize("longest_s", [0.0, -1.0, 31.0])
 def test_a_window_that_nobody_can_watch_is_refused(longest_s: float) -> None:
-    assert "cannot be watched" in refusal(running(living()), order(longest_s=longest_s))
+    assert "Invalid sampling window" in refusal(running(living()), order(longest_s=longest_s))
 
 
 def test_a_policy_that_the_node_has_not_is_refused() -> None:

@@ -86,7 +86,7 @@ def test_an_old_page_on_the_disk_is_seen() -> None:
         start = (LOG_BLOCKS + page) * 4096
         disk.content[start : start + 4096] = bytes(4096)
 
-    with pytest.raises(DiskBroken, match=r"has version 0, and version \d+ was acknowledged"):
+    with pytest.raises(DiskBroken, match=r"has version 0, but version \d+ was acknowledged"):
         for _ in range(20):
             guest.step(4)
             disk.serve(memory)

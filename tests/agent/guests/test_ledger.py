@@ -180,7 +180,7 @@ def test_a_ledger_whose_acknowledged_entries_are_gone_refuses_to_go_on() -> None
         disk.serve(memory)
     disk.content[10 * 512 : 11 * 512] = bytes(512)
 
-    with pytest.raises(DiskBroken, match="breaks after entry 10"):
+    with pytest.raises(DiskBroken, match="gap after entry 10"):
         booted(disk)
 
 
@@ -213,13 +213,13 @@ def test_a_ledger_marks_every_page_that_it_or_its_device_changed() -> None:
 
 def test_a_ledger_without_its_registers_or_with_another_block_does_not_go_on() -> None:
     memory = memory_of()
-    with pytest.raises(RegistersLost, match="no registers of a ledger guest"):
+    with pytest.raises(RegistersLost, match="not contain the registers of a ledger guest"):
         guest_in(memory).step(1)
     guest_in(memory).boot(seed=1)
-    with pytest.raises(RegistersLost, match="blocks of 512 bytes"):
+    with pytest.raises(RegistersLost, match="block size 512"):
         guest_in(memory, Workload("ledger", block_bytes=1024), 1 << 20).step(1)
     memory[0, PHASE] = Phase.REDOING
-    with pytest.raises(RegistersLost, match="a phase that it does not have"):
+    with pytest.raises(RegistersLost, match="unsupported phase"):
         guest_in(memory).step(1)
 
 
@@ -240,7 +240,7 @@ def test_a_guest_whose_request_was_refused_goes_no_further() -> None:
     for request in list(queue.asked()):
         queue.finish(request.slot, refused=True)
 
-    with pytest.raises(RequestRefused, match="refused request 3 for 512 bytes at 0"):
+    with pytest.raises(RequestRefused, match="operation 3 for 512 bytes at offset 0"):
         guest.step(1)
 
 

@@ -195,7 +195,7 @@ def test_stored_connections_are_found_again_and_a_boot_forgets_them(memory: Page
 
 
 def test_pages_of_another_guest_and_too_few_pages_are_refused(memory: Pages) -> None:
-    with pytest.raises(RegistersLost, match="no registers of a service"):
+    with pytest.raises(RegistersLost, match="not contain the registers of a service"):
         Service(WORK, memory, Room()).step(1)
     with pytest.raises(RegistersLost, match="at least"):
         Service(WORK, memory[: CONNECTIONS_PAGE + 1], Room())

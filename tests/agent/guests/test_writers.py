@@ -105,7 +105,7 @@ def test_an_idle_guest_changes_nothing() -> None:
 @pytest.mark.parametrize("name", BUSY)
 def test_a_guest_refuses_to_go_on_without_its_registers(name: str) -> None:
     memory = memory_of()
-    with pytest.raises(RegistersLost, match=f"no registers of a {name} guest"):
+    with pytest.raises(RegistersLost, match=f"not contain the registers of a {name} guest"):
         guest_of(Workload(name), memory).step(1)
 
 
@@ -115,9 +115,9 @@ def test_registers_that_name_pages_outside_the_vm_are_not_believed() -> None:
     guest.boot(seed=1)
     memory[0, 6] = PAGES
 
-    with pytest.raises(RegistersLost, match="which the VM cannot have"):
+    with pytest.raises(RegistersLost, match="out of range"):
         guest.step(1)
-    assert "which the VM cannot have" in (check_wave(memory) or "")
+    assert "out of range" in (check_wave(memory) or "")
 
 
 def test_nine_of_ten_writes_of_a_hotspot_go_to_its_hot_set() -> None:
@@ -158,17 +158,17 @@ def test_a_wave_shows_a_page_that_was_left_old_or_torn(page: int) -> None:
     memory[page, 256:] = old[256:]
     assert f"Page {page} ends" in (check_wave(memory) or "")
     memory[0, 0] = 0
-    assert "no registers of a wave guest" in (check_wave(memory) or "")
+    assert "not contain the registers of a wave guest" in (check_wave(memory) or "")
 
 
 @pytest.mark.parametrize(
     ("workload", "wrong"),
     [
-        (Workload("ledger2"), "no workload 'ledger2'; there are idle, uniform"),
+        (Workload("ledger2"), "workload 'ledger2'; choose one of idle, uniform"),
         (Workload("sweep", rate_bytes_per_s=-1), "must be 0 .its default. or more"),
         (Workload("sweep", set_bytes=-4096), "must be 0 .its default. or a multiple of 4096"),
         (Workload("sweep", set_bytes=100), "must be 0 .its default. or a multiple of 4096"),
-        (Workload("wave", set_bytes=1 << 30), "but the VM has only 1048576"),
+        (Workload("wave", set_bytes=1 << 30), "but the VM has only 1MiB"),
     ],
 )
 def test_a_workload_that_cannot_run_is_told_why(workload: Workload, wrong: str) -> None:
@@ -180,4 +180,4 @@ def test_every_workload_runs_by_its_defaults() -> None:
     for name in WORKLOADS:
         assert validate_workload(Workload(name), 4 << 20) is None
         assert (rate_bytes_per_s(Workload(name)) > 0) == (name != "idle")
-    assert "at least 8192 bytes" in (validate_workload(Workload("wave"), 4096) or "")
+    assert "at least 8KiB" in (validate_workload(Workload("wave"), 4096) or "")

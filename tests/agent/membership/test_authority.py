@@ -20,7 +20,7 @@ def test_a_leader_that_is_silent_for_too_long_is_hung_up_on() -> None:
     assert core.wake_at() == 12.0 + SILENCE
     note, close = core.handle(Tick(), 12.0 + SILENCE)
     assert isinstance(note, Log)
-    assert close == CloseLink("The leader of term 7 was silent for 6 s.")
+    assert close == CloseLink("No message from the leader of term 7 for 6 s.")
     assert [*core.handle(Tick(), 90.0)] == [], "once for each link"
 
 

@@ -560,11 +560,11 @@ def test_a_disk_that_is_gone_for_good_ends_the_guest_as_a_failure() -> None:
     vms.created(VM)
 
     note, destroy = vms.disk_turned(DiskGone(VM, "The registration was preempted."))
-    assert "its disk is lost here: The registration was preempted." in note.text  # type: ignore[union-attr]
+    assert "this node lost access to its disk: The registration was preempted." in note.text  # type: ignore[union-attr]
     assert destroy == DestroyVm(VM)
     assert vms.disk_turned(DiskGone(VM, "again")) == [], "it is said once"
     assert vms.destroyed(VM) == [
-        Stopped(VM, E, "its disk is lost here: The registration was preempted.")
+        Stopped(VM, E, "this node lost access to its disk: The registration was preempted.")
     ]
     assert vms.disk_turned(DiskGone(VM, "late")) == []
 

@@ -93,11 +93,11 @@ def test_bytes_that_nobody_packed_are_refused_or_are_connections(data: bytes) ->
 
 def test_two_connections_with_one_place_are_refused() -> None:
     data, _ = packed([connection(4), connection(4)], (), 4096)
-    with pytest.raises(ConnectionsLost, match="one place"):
+    with pytest.raises(ConnectionsLost, match="duplicate"):
         unpacked(data)
 
 
 def test_a_connection_at_a_port_of_somebody_else_is_refused() -> None:
     data, _ = packed([connection(4, port=22)], (), 4096)
-    with pytest.raises(ConnectionsLost, match="at a port"):
+    with pytest.raises(ConnectionsLost, match="port that is not served"):
         unpacked(data)

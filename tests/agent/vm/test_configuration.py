@@ -29,7 +29,7 @@ def test_a_vm_is_made_once_its_configuration_is_there() -> None:
 
 @pytest.mark.parametrize("other", [(VmName("sql02"), SPEC), (VM, replace(SPEC, seed=8))])
 def test_another_vms_place_is_not_taken(other: tuple[VmName, VmSpec]) -> None:
-    with pytest.raises(Refused, match=r"/sql01/sql01\.json on Volume1 is of another VM"):
+    with pytest.raises(Refused, match=r"/sql01/sql01\.json on Volume1 belongs to another VM"):
         is_made(configuration(*other), VM, SPEC)
 
 

@@ -35,7 +35,7 @@ def test_what_was_lost_under_an_epoch_is_not_started_under_it_again() -> None:
 def test_a_start_under_an_older_epoch_is_refused_in_a_sentence() -> None:
     (said,) = running(E3).start(VM, E2, SPEC)
 
-    assert said == Stopped(VM, E2, "Epoch 2 of sql01 is over; epoch 3 was seen.")
+    assert said == Stopped(VM, E2, "Epoch 2 of sql01 is stale: the newest is 3.")
 
 
 def test_a_failed_start_is_told_with_its_reason() -> None:

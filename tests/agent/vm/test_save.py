@@ -93,7 +93,7 @@ def test_nothing_is_saved_that_moves_or_whose_disk_does_not_answer() -> None:
     told(moving, migrate(moving))
     stuck.handle(DiskStuck(VM, "the volume is away"), 0.0)
 
-    for core, why in ((moving, "a migration"), (stuck, "its disk")):
+    for core, why in ((moving, "it is being migrated"), (stuck, "its disk")):
         (refused,) = said(told(core, save(core)))
         assert isinstance(refused, VmNotSaved)
         assert refused.reason.startswith(why)

@@ -127,7 +127,7 @@ def test_a_switch_that_nobody_consented_to_is_not_believed() -> None:
 def test_only_a_vm_that_runs_here_under_that_epoch_has_its_files_moved() -> None:
     vms = Vms()
     assert storage_move_dispatch.told(vms, MOVE) == [
-        Said(StorageMoveFailed, (VM, E, 2, "sql01 does not run here under epoch 4."))
+        Said(StorageMoveFailed, (VM, E, 2, "sql01 is not running on this node at epoch 4."))
     ]
     assert storage_move_dispatch.told(vms, STAYS) == [Said(StorageMoveEnded, (VM, E, 2))]
     vms.vms[VM] = here = Vm(VM, Epoch(5), OLD, Phase.HERE)
@@ -136,7 +136,7 @@ def test_only_a_vm_that_runs_here_under_that_epoch_has_its_files_moved() -> None
     assert kinds(tuple(storage_move_dispatch.told(vms, MOVE))) == [StorageMoveFailed]
     here.phase, here.spec = Phase.HERE, NEW
     assert storage_move_dispatch.told(vms, MOVE) == [
-        Said(StorageMoveFailed, (VM, E, 2, "Files of sql01 lie on Volume2 already."))
+        Said(StorageMoveFailed, (VM, E, 2, "sql01 already has files on Volume2."))
     ]
     assert here.move is None
 

@@ -127,4 +127,4 @@ async def test_what_is_not_there_is_not_watched(tmp_path: Path) -> None:
     async with machines(tmp_path) as (one, _):
         told = await sampled(one, order(vm=VmName("ghost")))
 
-        assert told.reason == "ghost is gone from this node."
+        assert told.reason == "ghost is no longer on this node."

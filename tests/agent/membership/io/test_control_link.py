@@ -146,7 +146,7 @@ async def test_hanging_up_ends_this_link_and_the_next_one_is_new() -> None:
 
         agent.link.hang_up()
 
-        assert await agent.next() == LinkDown("this node hung up")
+        assert await agent.next() == LinkDown("this node closed the link")
         assert await agent.next() == LinkUp()
         link = await coordinator.link()
         await link.send(TurnedAway("go"))
@@ -162,7 +162,7 @@ async def test_a_coordinator_that_does_not_read_is_hung_up_on() -> None:
         while not agent.link._hung_up.is_set():
             agent.link.tell(long)
 
-        assert await agent.next() == LinkDown("this node hung up")
+        assert await agent.next() == LinkDown("this node closed the link")
         assert await agent.next() == LinkUp()
 
 
@@ -210,7 +210,7 @@ async def test_a_leader_that_falls_silent_is_left_for_the_next() -> None:
             assert await agent.next() == MessageReceived(welcome)
             down = await agent.next()
             assert isinstance(down, LinkDown)
-            assert "said nothing" in down.reason
+            assert "no message from the coordinator" in down.reason
             await coordinator.link()
 
 

@@ -269,7 +269,7 @@ async def test_a_ledger_in_too_small_a_vm_is_told_so_by_its_worker(tmp_path: Pat
         here.vms.create(VM, E, replace(LEDGER, memory_bytes=64 << 10), Hold.NONE)
         failed = await here.heard(VmFailed)
 
-        assert "needs a VM of at least 1048576 bytes" in failed.reason
+        assert "needs a VM of at least 1MiB" in failed.reason
 
 
 async def test_a_vm_whose_disk_does_not_answer_can_be_ended(

@@ -73,14 +73,14 @@ async def test_a_vm_that_leaves_comes_back_with_every_byte(tmp_path: Path) -> No
     assert (here.volume.open_count, there.volume.open_count) == (0, 0)
 
 
-@pytest.mark.parametrize("trouble", ["there already", "broken", "cancelled"])
+@pytest.mark.parametrize("trouble", ["already exists", "broken", "cancelled"])
 async def test_an_export_that_fails_leaves_nothing_and_takes_nothing(
     tmp_path: Path, trouble: str
 ) -> None:
     node = with_vm(tmp_path / "a")
     folder = tmp_path / VM
     match trouble:
-        case "there already":
+        case "already exists":
             folder.mkdir()
             (folder / "mine").write_text("kept")
         case "broken":
@@ -92,7 +92,7 @@ async def test_an_export_that_fails_leaves_nothing_and_takes_nothing(
 
     assert trouble in await node.copied(tmp_path, inwards=False)
 
-    assert folder.exists() == (trouble == "there already")
+    assert folder.exists() == (trouble == "already exists")
     assert node.volume.open_count == 0
 
 
@@ -101,5 +101,5 @@ async def test_an_import_of_another_disk_is_refused(tmp_path: Path) -> None:
     assert await here.copied(tmp_path, inwards=False) == ""
     smaller = replace(SPEC, disks=(replace(DISK, size_bytes=1 << 20),))
 
-    assert "are due" in await there.copied(tmp_path / VM, inwards=True, spec=smaller)
+    assert "size mismatch" in await there.copied(tmp_path / VM, inwards=True, spec=smaller)
     assert "/sql01/sql01.json" not in there.volume.texts, "it was never made"

@@ -75,7 +75,7 @@ async def test_another_vms_files_are_not_taken(tmp_path: Path) -> None:
     storage = Storage(tmp_path, ModelVolume(), SameLoop())
     await storage.open(VM, Epoch(1), ON_DISK, boot=True)
 
-    with pytest.raises(Refused, match="is of another VM"):
+    with pytest.raises(Refused, match="belongs to another VM"):
         await storage.open(VM, Epoch(2), replace(ON_DISK, seed=8), boot=True)
 
 

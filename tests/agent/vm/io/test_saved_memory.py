@@ -95,8 +95,8 @@ def spoil(folder: Path, what: str) -> None:
         ("a page", "damaged"),
         ("its end", "footer"),
         ("its description", "damaged"),
-        ("its last word", "written to its end"),
-        ("its epoch", "not the one"),
+        ("its last word", "incomplete"),
+        ("its epoch", "not from the last save"),
     ],
 )
 async def test_a_damaged_file_is_said_to_be_and_starts_nothing(

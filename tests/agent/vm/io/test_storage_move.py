@@ -140,7 +140,7 @@ async def test_the_folder_of_another_vm_is_not_touched(tmp_path: Path) -> None:
         here.vms.mirror(MOVE)
         failed = await here.heard(MirrorFailed)
 
-        assert "is of another VM" in failed.reason
+        assert "belongs to another VM" in failed.reason
         assert NEW not in volumes.disks
 
 
