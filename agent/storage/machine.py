@@ -344,7 +344,7 @@ class Storage:
         if here.owning is not Owning.NOT:
             here.over, here.owning, here.failure = here.epoch, Owning.NOT, here.lost
             out.append(GiveDisk(here.disk, here.epoch, clear=False))
-        note = Log("error", f"Disk {here.disk} is lost until this node restarts: {here.lost}")
+        note = Log("error", f"Disk {here.disk} is lost for this incarnation: {here.lost}")
         return [note, *out, *self._report()]
 
     def _given_up(self, disk: DiskId, key: RegistrationKey) -> Outcome:

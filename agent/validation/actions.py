@@ -1,4 +1,4 @@
-"""What the core wants measured for a validation, with what it knows of the node itself."""
+"""The action with which the agent core starts a validation measurement."""
 
 from dataclasses import dataclass
 
@@ -11,7 +11,10 @@ from protocol.names import NodeName
 
 @dataclass(frozen=True, slots=True)
 class TakeMeasure:
-    """Ends in Answered. `seen` are all disks, `used` those of the node's cluster."""
+    """Run a measurement and feed its result back to the core.
+
+    `seen` lists all visible disks, and `used` those that the node's cluster uses.
+    """
 
     order: Measure
     node: NodeName

@@ -1,23 +1,23 @@
-"""Build a node's answers to validation requests.
+"""A node's replies to validation requests.
 
-A validation tries reservations on disks, so a disk that this node uses is refused whoever asks.
+Validation changes reservations, so a disk that this node uses is never tested, whoever asks.
 """
 
 from agent.validation.actions import TakeMeasure
 from protocol.messages import Measure, Measured
 from protocol.messages.validations import DiskSaid, Found, Trial, Tried
 
-IN_USE = "This node uses the disk for its cluster."
+IN_USE = "This node's cluster is using the disk."
 
 
 def refused(action: TakeMeasure, trial: Trial) -> Tried | None:
-    """The answer to a trial that is not even begun; None if it may be."""
+    """Return a failed result if the disk is in use, or None if the test may run."""
     if trial.disk not in action.used:
         return None
     return Tried(trial.disk, trial.deed, DiskSaid.FAILED, reason=IN_USE)
 
 
 def answer(order: Measure, found: Found) -> Measured:
-    """Whoever asked finds his question by its number."""
+    """Build the reply, with the request's number so that the coordinator can match it."""
     who = (order.cluster, order.term, order.incarnation, order.request)
     return Measured(*who, found)

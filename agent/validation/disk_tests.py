@@ -1,9 +1,8 @@
-"""What validation tries on a disk, as talks of SCSI commands: reservations, and blocks that are
-written as they are. Whatever is tried, the disk holds afterwards what it held before.
+"""Validation's disk tests, as SCSI exchanges: reservations, and rewriting blocks in place.
 
-The reservation is WRITE EXCLUSIVE, so only its holder may write. That makes the rewriting safe:
-what the holder has read nobody else can have changed when it writes it back, and who is not the
-holder any more is refused.
+No test changes the disk's content. Rewriting is safe because the reservation is WRITE EXCLUSIVE:
+nobody else can change a block between the holder's read and its write, and a node that has lost the
+reservation is refused.
 """
 
 from dataclasses import dataclass
@@ -28,7 +27,7 @@ PIECE_BYTES = 4096
 
 @dataclass(frozen=True, slots=True)
 class Said:
-    """What came of a deed; `digest` of what was read, where something was."""
+    """The result of a disk operation. `digest` is the hash of the data read, if any."""
 
     said: DiskSaid
     digest: bytes = b""
@@ -38,7 +37,7 @@ DONE, CONFLICT = Said(DiskSaid.DONE), Said(DiskSaid.CONFLICT)
 
 
 def deed(what: Deed, key: int, victim: int, block_bytes: int, blocks: int) -> Talk[Said]:
-    """Carry out one deed under `key`. Raises `DiskError` where the disk cannot."""
+    """Return the exchange for one operation with `key`. It raises `DiskError` on failure."""
     match what:
         case Deed.CLEAN:
             return clean(key)
@@ -48,7 +47,7 @@ def deed(what: Deed, key: int, victim: int, block_bytes: int, blocks: int) -> Ta
             return _one(commands.reserve(key, Kind.WRITE_EXCLUSIVE))
         case Deed.PREEMPT:
             return _one(commands.preempt(key, victim, True, Kind.WRITE_EXCLUSIVE))
-        case Deed.LEAVE:  # whoever unregisters releases what it holds
+        case Deed.LEAVE:  # unregistering also releases the reservation
             return _one(commands.register_anyhow(0, persists=False))
         case Deed.REWRITE:
             return rewrite(block_bytes, blocks)
@@ -59,7 +58,7 @@ def _one(request: tuple[bytes, bytes]) -> Talk[Said]:
 
 
 def clean(key: int) -> Talk[Said]:
-    """Remove the keys of validations that have not come to their end, if no others are there."""
+    """Remove keys left by unfinished validations, unless other keys are registered too."""
     found = yield from keys()
     if not found:
         return DONE
@@ -70,7 +69,7 @@ def clean(key: int) -> Talk[Said]:
 
 
 def keys() -> Talk[tuple[int, ...]]:
-    """All keys that are registered with the disk."""
+    """Read all keys that are registered with the disk."""
     data = yield from asked(Ask(commands.READ_KEYS, b"", commands.KEYS_BYTES))
     try:
         return Keys.read(data or b"").keys
@@ -83,7 +82,7 @@ def is_of_validation(key: int) -> bool:
 
 
 def serial() -> Talk[str]:
-    """Page 80h of the vital product data; empty where the disk has none."""
+    """Read the serial number (VPD page 80h), or an empty string if the disk has none."""
     data = yield from asked(Ask(INQUIRE_SERIAL, b"", 255))
     try:
         return SerialNumber.read(data or b"").serial
@@ -92,7 +91,7 @@ def serial() -> Talk[str]:
 
 
 def places(block_bytes: int, blocks: int) -> list[int]:
-    """Where a disk is read and written: from its first block to its last, in equal steps."""
+    """Return the LBAs to test, evenly spaced from the start of the disk to its end."""
     last = blocks - _piece_blocks(block_bytes)
     return sorted({last * number // (PLACES - 1) for number in range(PLACES)}) if last >= 0 else []
 
@@ -102,13 +101,14 @@ def _piece_blocks(block_bytes: int) -> int:
 
 
 def rewrite(block_bytes: int, blocks: int) -> Talk[Said]:
+    """Read sample blocks, write them back unchanged, and return their hash."""
     digest, count = xxhash.xxh64(), _piece_blocks(block_bytes)
     for lba in places(block_bytes, blocks):
         data = yield from asked(Ask(commands.read_cdb(lba, count), b"", count * block_bytes))
         if data is None:
             return CONFLICT
         if len(data) != count * block_bytes:
-            raise MediumError(f"{len(data)} bytes came where {count * block_bytes} were asked")
+            raise MediumError(f"received {len(data)} bytes, expected {count * block_bytes}")
         written = yield from asked(Ask(commands.write_cdb(lba, count, fua=True), data))
         if written is None:
             return CONFLICT

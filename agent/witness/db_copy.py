@@ -1,9 +1,8 @@
-"""The holder of a disk witness keeps the cluster database there, and who reaches the disk says what
-is kept.
+"""The state machine that stores and fetches the cluster database copy on a disk witness.
 
-Only who holds the witness writes, and only what the leader that it obeys has told it. Reading gives
-no right and asks for none: a coordinator that has lost its store is told by whoever reaches the
-disk.
+Only the holder of the witness writes, and only what its current leader sent. Any node that reaches
+the disk may read, which neither needs nor confers any right. A coordinator that has lost its store
+gets the copy that way.
 """
 
 from agent.actions import Action, FetchCopy, Log, SendToCoordinator, StoreCopy
@@ -15,42 +14,46 @@ from protocol.messages import CopyKept, CopyOffered, KeepCopy, WantCopy
 from protocol.names import Incarnation, Term, Witness, WitnessKind, WitnessState
 
 UNANSWERED_MAX_S = 20.0
-"""After this the next copy is begun even if the edge has lost an answer."""
+"""After this, the next operation starts even if the I/O layer never reported a result."""
 
 HOLDING = (WitnessState.HELD, WitnessState.NEWER)
 
 
 class Shelf:
-    """The pure machine: at most one copy is being written, and at most one is being read."""
+    """The pure state machine. At most one write and one read are in flight."""
 
     def __init__(self, incarnation: Incarnation) -> None:
         self._incarnation = incarnation
         self._coming: Assembly[CopyName] = Assembly()
         self._storing: StoreCopy | None = None
         self._waiting: StoreCopy | None = None
-        """The newest that came whole while another one was being written."""
+        """The newest copy that was fully received while another was being written."""
 
         self._fetching: FetchCopy | None = None
         self._asker: WantCopy | None = None
 
     def told(self, message: KeepCopy | WantCopy, carrier: Carrier, now: float) -> list[Action]:
-        """`carrier`: what this node knows of the witness, and whether it holds it."""
+        """Handle a request. `voter` supplies the witness and whether this node holds it."""
         witness, status = carrier.witness, carrier.status(now)
         is_disk = witness is not None and witness.kind is WitnessKind.DISK
         if isinstance(message, WantCopy):
             disk = witness if is_disk else None
             return self._wanted(message, disk, now)
         if not is_disk or status is None or status.state not in HOLDING:
-            return [] if message.part else [self._kept(message, "it does not hold a disk witness")]
+            return (
+                []
+                if message.part
+                else [self._kept(message, "the node does not hold a disk witness")]
+            )
         assert witness is not None
         return self._to_keep(message, witness, now)
 
     def link_lost(self) -> None:
-        """What was on its way will not come whole, and who asked is gone."""
+        """Discard the partly received copy and forget the pending request."""
         self._coming.forget()
         self._asker = None
 
-    # ---- keeping
+    # ---- storing
 
     def _to_keep(self, message: KeepCopy, witness: Witness, now: float) -> list[Action]:
         name = CopyName(message.cluster, message.term, message.revision)
@@ -58,7 +61,7 @@ class Shelf:
         if content is None:
             return []
         if message.revision < 0:
-            return [self._kept(message, "a revision is not below 0")]
+            return [self._kept(message, "the revision is negative")]
         order = StoreCopy(witness, DatabaseCopy(name, content), now)
         busy = self._storing
         if busy is not None and now < busy.begun_at + UNANSWERED_MAX_S:
@@ -72,12 +75,12 @@ class Shelf:
             CopyKept(named.cluster, named.term, self._incarnation, named.revision, reason)
         )
 
-    # ---- saying what is there
+    # ---- fetching
 
     def _wanted(self, message: WantCopy, disk: Witness | None, now: float) -> list[Action]:
         self._asker = message
         if disk is None:
-            return self._offered(None, "it knows no disk witness")
+            return self._offered(None, "the node knows of no disk witness")
         busy = self._fetching
         if busy is not None and now < busy.begun_at + UNANSWERED_MAX_S:
             return []
@@ -89,7 +92,7 @@ class Shelf:
         if asker is None:
             return []
         if copy is not None and copy.name.cluster != asker.cluster:
-            reason = f"the disk has a copy of cluster {copy.name.cluster}"
+            reason = f"the disk holds a copy of cluster {copy.name.cluster}"
             copy = None
         head = (asker.cluster, asker.term, self._incarnation)
         if copy is None:
@@ -103,18 +106,18 @@ class Shelf:
             for part, piece in enumerate(pieces)
         ]
 
-    # ---- what came of it
+    # ---- results
 
     def answered(self, event: CopyEvent, now: float) -> list[Action]:
-        """An answer that nobody waits for any more, or of an earlier life, is not looked at."""
+        """Handle an I/O result. Ignore one that was abandoned or is from an earlier incarnation."""
         match event:
             case CopyFetched(order, copy) if order is self._fetching:
                 self._fetching = None
-                return self._offered(copy, "the disk has none")
+                return self._offered(copy, "the disk holds no copy")
             case CopyStored(order) if order is self._storing:
                 return self._stored("", now)
             case CopyFailed(order, reason) if order is self._storing:
-                note = Log("warning", f"The copy of the database was not kept: {reason}.")
+                note = Log("warning", f"The database copy could not be stored: {reason}.")
                 return [note, *self._stored(reason, now)]
             case CopyFailed(order, reason) if order is self._fetching:
                 self._fetching = None
@@ -124,7 +127,7 @@ class Shelf:
 
     def _stored(self, reason: str, now: float) -> list[Action]:
         done, follows = self._storing, self._waiting
-        assert done is not None, "only what was begun ends"
+        assert done is not None, "no write is in flight"
         self._storing = self._waiting = None
         out: list[Action] = [self._kept(done.copy.name, reason)]
         if follows is not None:

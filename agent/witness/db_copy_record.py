@@ -1,8 +1,7 @@
-"""A copy of the cluster database as a disk witness keeps it, and the port to where it lies.
+"""The cluster database copy kept on a disk witness, and the interface to its storage.
 
-For an agent it is bytes with a name. Of two copies the one with the higher term is newer, and of
-two of one term that of the later revision; so who writes late writes an older one, and replaces
-nothing.
+To an agent, a copy is opaque bytes with a version. Copies are ordered by term and then by revision,
+so a delayed writer can never replace a newer copy.
 """
 
 from dataclasses import dataclass
@@ -15,7 +14,7 @@ from protocol.schema import Shapes
 
 @dataclass(frozen=True, slots=True)
 class CopyName:
-    """Whose copy it is, under which leader it was made, and what revision the store had then."""
+    """The version of a copy: its cluster, the leader's term and the store's revision."""
 
     cluster: ClusterId
     term: Term
@@ -27,32 +26,32 @@ class CopyName:
 
 @dataclass(frozen=True, slots=True)
 class DatabaseCopy:
-    """All rows of the store but the event log, as the leader packed them."""
+    """All rows of the store except the event log, as serialised by the leader."""
 
     name: CopyName
     content: bytes
 
 
 class CopyPort(Protocol):
-    """The place beside the witness's record. Every failure is an error of `protocol.errors`."""
+    """Storage for copies, next to the witness record. Failures raise `protocol.errors` types."""
 
     def keep(self, copy: DatabaseCopy) -> None:
-        """Have it there for good. Where a newer one is already, that one stays."""
+        """Store the copy durably, unless a newer one is already there."""
 
     def newest(self) -> DatabaseCopy | None:
-        """The newest that is there; one that cannot be read is a failure, and not an older one."""
+        """Return the newest copy. If it is unreadable, raise instead of returning an older one."""
 
 
 _NAME = Shapes(PROTOCOL_VERSION).of(CopyName)
 
 
 def packed(name: CopyName) -> list[Any]:
-    """The name as plain data."""
+    """Convert the version to plain data."""
     plain: list[Any] = _NAME.pack(name)
     return plain
 
 
 def unpacked(plain: Any) -> CopyName:
-    """What `packed` made; `ProtocolError` if it is anything else."""
+    """Invert `pack_copy_version`. Raises `ProtocolError` for malformed data."""
     name: CopyName = _NAME.unpack(plain)
     return name

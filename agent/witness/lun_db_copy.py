@@ -1,6 +1,6 @@
-"""Copies of the cluster database on a disk witness: two places, of which the older is overwritten.
+"""Cluster database copies on a witness LUN: two slots, of which the older is overwritten.
 
-The heading of the place goes first and comes back last, so there is a whole copy at every moment.
+The slot's header is erased first and written last, so one complete copy exists at all times.
 """
 
 import msgpack  # type: ignore[import-untyped]
@@ -23,13 +23,13 @@ from protocol.errors import NotReady, ProtocolError, Refused
 
 PIECE_BYTES = 256 * 1024
 READ_TRIES = 3
-"""A copy may be overwritten while it is read; then there are two newer ones."""
+"""A copy can be overwritten while it is being read, once two newer ones have been stored."""
 
-NOT_HELD = "this node does not hold the disk witness any more: the copy was not kept"
+NOT_HELD = "this node no longer holds the disk witness, so the copy was not stored"
 
 
 def keep(register: WitnessRegister, copy: DatabaseCopy) -> Talk[None]:
-    """As `CopyPort` has it."""
+    """Implement `CopyStore.keep`."""
     if not (yield from register.is_held()):
         raise NotReady(NOT_HELD)
     holds = register.holds
@@ -53,11 +53,11 @@ def keep(register: WitnessRegister, copy: DatabaseCopy) -> Talk[None]:
 
 
 def newest(register: WitnessRegister) -> Talk[DatabaseCopy | None]:
-    """As `CopyPort` has it."""
+    """Implement `CopyStore.newest`."""
     for _ in range(READ_TRIES):
         blocks = yield from _blocks(register)
         if any(map(is_damaged, blocks)):
-            raise NotReady("the heading of a copy on the disk witness cannot be read")
+            raise NotReady("the header of a copy on the disk witness is damaged")
         headings = [read_heading(block) for block in blocks]
         known = [heading for heading in headings if heading is not None]
         if not known:
@@ -68,12 +68,12 @@ def newest(register: WitnessRegister) -> Talk[DatabaseCopy | None]:
             return _opened(body)
         again = yield from register.read_at(copy_at(number), register.block_bytes)
         if read_heading(again) == max(known):
-            raise NotReady("the copy on the disk witness cannot be read: its bytes are not its own")
-    raise NotReady("the copy on the disk witness changes faster than it can be read: ask again")
+            raise NotReady("the copy on the disk witness cannot be read: checksum mismatch")
+    raise NotReady("the copy on the disk witness changes faster than it can be read: try again")
 
 
 def _blocks(register: WitnessRegister) -> Talk[list[bytes]]:
-    """Those with the headings of both copies."""
+    """Read the header blocks of both slots."""
     found = []
     for number in (0, 1):
         found.append((yield from register.read_at(copy_at(number), register.block_bytes)))
@@ -82,7 +82,7 @@ def _blocks(register: WitnessRegister) -> Talk[list[bytes]]:
 
 def _body(register: WitnessRegister, number: int, length: int) -> Talk[bytes]:
     if length > COPY_BYTES_MAX:
-        raise NotReady(f"the copy on the disk witness says that it has {length} bytes")
+        raise NotReady(f"the copy on the disk witness has an invalid length of {length} bytes")
     body, at = bytearray(), copy_at(number) + PAGE_BYTES
     while len(body) < length:
         left = -(-(length - len(body)) // PAGE_BYTES) * PAGE_BYTES
@@ -91,7 +91,7 @@ def _body(register: WitnessRegister, number: int, length: int) -> Talk[bytes]:
 
 
 def _write(register: WitnessRegister, holds: int, at: int, content: bytes) -> Talk[None]:
-    """Under the hold that it was begun with, and no later one: others may have written between."""
+    """Write only if the disk has not been reacquired: another node may have written since."""
     block = register.block_bytes
     cdb = commands.write_cdb(at // block, len(content) // block, fua=True)
     for _ in range(TRIES):
@@ -101,7 +101,7 @@ def _write(register: WitnessRegister, holds: int, at: int, content: bytes) -> Ta
         if answer.outcome is Outcome.DONE:
             return
         if answer.outcome is Outcome.FAILED:
-            raise answer.error or NotReady("the disk witness does not take the copy")
+            raise answer.error or NotReady("the disk witness rejected the copy")
         if answer.outcome is Outcome.CONFLICT:
             break
     raise NotReady(NOT_HELD)
@@ -111,7 +111,7 @@ def _opened(body: bytes) -> DatabaseCopy:
     try:
         name, rows = msgpack.unpackb(body)
         if type(rows) is not bytes or len(rows) > CONTENT_BYTES_MAX:
-            raise ValueError("its content is not one of bytes")
+            raise ValueError("its content is not a valid byte string")
         found: CopyName = unpacked(name)
         return DatabaseCopy(found, rows)
     except (ValueError, TypeError, ProtocolError, msgpack.UnpackException) as error:

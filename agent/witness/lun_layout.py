@@ -1,14 +1,13 @@
-"""How a disk witness looks on its LUN: two slots for records, and two for copies of the database.
+"""The on-disk layout of a disk witness: two record slots and two database copy slots.
 
 ```text
-0           slot of even versions     32 KiB
-32 KiB      slot of odd versions      32 KiB
-128 KiB     first copy                one block of heading, then its bytes
+0           slot for even versions    32 KiB
+32 KiB      slot for odd versions     32 KiB
+128 KiB     first copy                one header block, then the content
 ...         second copy
 ```
 
-What is written replaces the older of two, so whatever becomes of a write, the newest that was
-whole before it is whole after it.
+A write always replaces the older of the two, so a failed write never damages the newest intact one.
 """
 
 from dataclasses import dataclass
@@ -40,20 +39,23 @@ _COPY = Struct(">8sIIQQII")
 
 
 def sealed(version: int, body: bytes) -> bytes:
-    """The slot of this version, in whole pages."""
+    """Encode a record slot with its checksum, padded to whole pages."""
     if _SLOT.size + len(body) > SLOT_BYTES:
-        raise Refused(f"a record of {len(body)} bytes does not fit into a slot of {SLOT_BYTES}")
+        raise Refused(f"a record of {len(body)} bytes does not fit in a slot of {SLOT_BYTES} bytes")
     checked = crc32c(body, crc32c(version.to_bytes(8, "big")))
     return _padded(_SLOT.pack(MAGIC, FORMAT, checked, version, len(body)) + body)
 
 
 def slot_at(version: int) -> int:
-    """Where the slot of this version begins, in bytes."""
+    """Return the byte offset of this version's slot."""
     return version % 2 * SLOT_BYTES
 
 
 def newest_of(records: bytes | bytearray) -> tuple[int, bytes | None]:
-    """The newest version and its body. `NotReady` if there is something, and none of it whole."""
+    """Return the newest intact version and its body, or (0, None) for blank slots.
+
+    Raises `NotReady` if the slots hold data but no intact record.
+    """
     slots = bytes(records[:SLOT_BYTES]), bytes(records[SLOT_BYTES:RECORDS_BYTES])
     whole = [found for number in (0, 1) if (found := _unsealed(slots[number], number)) is not None]
     if whole:
@@ -61,13 +63,13 @@ def newest_of(records: bytes | bytearray) -> tuple[int, bytes | None]:
     if not any(map(any, slots)):
         return 0, None
     raise NotReady(
-        "the disk holds something else than the records of a witness, or they cannot be read; give"
-        " the cluster a witness on a disk that is blank"
+        "the disk holds data that is not a witness record, or the records are damaged; give the "
+        "cluster a witness on a blank disk"
     )
 
 
 def version_in(records: bytes | bytearray, version: int) -> bytes | None:
-    """The body of this very version, if its slot still has it."""
+    """Return the body of exactly this version, if its slot still holds it."""
     at = slot_at(version)
     found = _unsealed(bytes(records[at : at + SLOT_BYTES]), version % 2)
     return found[1] if found is not None and found[0] == version else None
@@ -83,12 +85,12 @@ def _unsealed(slot: bytes, number: int) -> tuple[int, bytes] | None:
     return version, body
 
 
-# ---- copies of the database
+# ---- database copies
 
 
 @dataclass(frozen=True, slots=True, order=True)
 class Heading:
-    """What stands before a copy: which one it is, and what its bytes must come to."""
+    """The header of a database copy: its version, length and checksum."""
 
     term: int
     revision: int
@@ -96,19 +98,19 @@ class Heading:
     checksum: int
 
     def write(self, block_bytes: int) -> bytes:
-        """One block, which is there wholly or not at all."""
+        """Encode the header as one block, which the disk writes atomically."""
         words = (self.term, self.revision, self.length, self.checksum)
         body = _COPY.pack(COPY_MAGIC, FORMAT, 0, *words)
         return (body + crc32c(body).to_bytes(4, "big")).ljust(block_bytes, b"\0")
 
 
 def is_damaged(block: bytes) -> bool:
-    """Whether there was a heading that cannot be read any more."""
+    """Return whether the block has a header's magic number but cannot be parsed."""
     return block.startswith(COPY_MAGIC) and read_heading(block) is None
 
 
 def read_heading(block: bytes | bytearray) -> Heading | None:
-    """None: there is no whole copy."""
+    """Parse a header, or return None if the slot holds no complete copy."""
     magic, form, _, *words = _COPY.unpack_from(block)
     said = int.from_bytes(block[_COPY.size : _COPY.size + 4], "big")
     if magic != COPY_MAGIC or form != FORMAT or crc32c(bytes(block[: _COPY.size])) != said:
@@ -117,7 +119,7 @@ def read_heading(block: bytes | bytearray) -> Heading | None:
 
 
 def copy_at(number: int) -> int:
-    """Where the heading of a copy stands, in bytes; its content follows a page later."""
+    """Return the byte offset of a copy's header. Its content starts one page later."""
     return COPIES_AT_BYTES + number * COPY_SLOT_BYTES
 
 

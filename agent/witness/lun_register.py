@@ -1,11 +1,12 @@
-"""The register of a disk witness: compare and set by a reservation that only its holder may write
-under (WRITE EXCLUSIVE), in steps of one SCSI command each.
+"""A compare-and-swap register on a SCSI disk, built on a WRITE EXCLUSIVE reservation.
 
-A step is a command that is yielded and what the disk said to it, which is sent back in. Why no two
-write the same version: from the first hold on the disk is never without a holder, since nobody
-releases it, and the disk takes a write from its holder alone. Who holds it all the while between
-its look and its write has seen the newest version. (docs/concepts/protocol.md, on a disk of the
-SAN.)
+Each operation is an exchange (`agent.storage.iscsi.exchange`) that yields one SCSI command at a
+time.
+
+No two nodes can write the same version. Nobody releases the reservation, so after the first
+acquisition the disk always has a holder, and it accepts writes only from that holder. A node that
+holds it continuously from its read to its write has therefore seen the newest version. See "A
+witness on a disk of the SAN" in docs/concepts/protocol.md.
 """
 
 import msgpack  # type: ignore[import-untyped]
@@ -23,19 +24,21 @@ from protocol.scsi.persistent import Keys, Kind, Reservation
 
 
 class WitnessRegister:
-    """Of one life of one node, over one nexus. Its talks come one after the other."""
+    """The register as used by one incarnation over one nexus. Run its exchanges one at a time."""
 
     def __init__(self, incarnation: Incarnation, block_bytes: int) -> None:
         self.block_bytes = block_bytes
         self.key = 0
         self.holds = 0
-        """Grows each time that the disk was taken: what was begun before is void."""
+        """Incremented on each attempt to acquire the disk, which voids operations started
+        earlier.
+        """
 
         self._incarnation = incarnation
         self._has_entered = False
-        """This life has taken the place of whoever used its nexus before."""
+        """Whether this incarnation has replaced the previous registration on its nexus."""
 
-    # ---- what the port has
+    # ---- `WitnessStore` operations
 
     def read(self) -> Talk[tuple[int, WitnessRecord | None]]:
         records = yield from self._records()
@@ -43,7 +46,7 @@ class WitnessRegister:
         return version, None if body is None else _opened(body)
 
     def write_if(self, version: int, record: WitnessRecord) -> Talk[bool]:
-        """False: it was not done, and is never done later."""
+        """Compare and swap. False means that the write did not happen and never will."""
         newest, _ = newest_of((yield from self._records()))
         if newest != version:
             return False
@@ -51,13 +54,13 @@ class WitnessRegister:
         if not has_held:
             if not (yield from self._take()):
                 return False
-            # The holder before may have written between the look and the taking; not any more.
+            # The previous holder may have written between the read and the preemption.
             newest, _ = newest_of((yield from self._records()))
             if newest != version:
                 return False
         return (yield from self._write(version + 1, msgpack.packb(packed(record))))
 
-    # ---- the hold
+    # ---- the reservation
 
     def _holds(self, cluster: ClusterId) -> Talk[bool]:
         self.key = int.from_bytes(witness_key(cluster, self._incarnation), "big")
@@ -65,15 +68,16 @@ class WitnessRegister:
         return found.kind is Kind.WRITE_EXCLUSIVE and found.key == self.key
 
     def is_held(self) -> Talk[bool]:
-        """Whether this life is the holder; only the holder's copies are worth anything."""
+        """Return whether this incarnation is the holder. Only the holder may store copies."""
         if not self.key:
             return False
         found = yield from self._reservation()
         return found.kind is Kind.WRITE_EXCLUSIVE and found.key == self.key
 
     def _take(self) -> Talk[bool]:
-        """Take the disk from nobody, or from the very one that was seen to hold it: should that
-        one have lost it meanwhile, to whomever, nothing is taken.
+        """Reserve a free disk, or preempt exactly the holder that was observed.
+
+        If that holder has lost the disk in the meantime, nothing is acquired.
         """
         yield from self._register()
         found = yield from self._reservation()
@@ -81,7 +85,9 @@ class WitnessRegister:
         if found.kind is None:
             request = commands.reserve(self.key, Kind.WRITE_EXCLUSIVE)
         elif found.kind.held_by_all:
-            raise NotReady("the disk is reserved by another program, for all who register with it")
+            raise NotReady(
+                "another program has reserved the disk with an all-registrants reservation"
+            )
         elif found.key != self.key:
             request = commands.preempt(self.key, found.key, True, Kind.WRITE_EXCLUSIVE)
         else:
@@ -92,8 +98,10 @@ class WitnessRegister:
         return found.kind is Kind.WRITE_EXCLUSIVE and found.key == self.key
 
     def _register(self) -> Talk[None]:
-        """A life takes its node's place at the disk once. Later it registers only where there is
-        no registration: the one that stands there would be of the life that followed.
+        """Register this incarnation's key.
+
+        It replaces an existing key on the nexus only the first time. A key found there later
+        belongs to a newer incarnation and must stay.
         """
         data = yield from self._told(commands.READ_CAPABILITIES, 255)
         persists = commands.can_persist(data)
@@ -105,34 +113,36 @@ class WitnessRegister:
                 return
             request = commands.register(0, self.key, persists)
         if (yield from asked(Ask(*request))) is None:
-            raise Conflict("a later life of this node uses the disk witness")
+            raise Conflict("a newer incarnation of this node is using the disk witness")
         self._has_entered = True
 
     def _reservation(self) -> Talk[Reservation]:
         return _read(Reservation, (yield from self._told(commands.READ_RESERVATION, 255)))
 
-    # ---- the blocks
+    # ---- block I/O
 
     def _told(self, cdb: bytes, most: int) -> Talk[bytes]:
         data = yield from asked(Ask(cdb, b"", most))
         if data is None:
-            raise Conflict("somebody has reserved the disk witness against being read")
+            raise Conflict("another initiator's reservation prevents reading the disk witness")
         return data
 
     def read_at(self, at: int, length: int) -> Talk[bytes]:
-        """These bytes, which are whole blocks."""
+        """Read a block-aligned byte range."""
         lba, blocks = at // self.block_bytes, length // self.block_bytes
         data = yield from self._told(commands.read_cdb(lba, blocks), length)
         if len(data) != length:
-            raise MediumError(f"{len(data)} bytes came where {length} were asked")
+            raise MediumError(f"received {len(data)} bytes, expected {length}")
         return data
 
     def _records(self) -> Talk[bytes]:
         return (yield from self.read_at(0, RECORDS_BYTES))
 
     def _write(self, version: int, body: bytes) -> Talk[bool]:
-        """Said again where the disk had only news: what it takes it takes from the holder, and this
-        life has taken nothing anew since it looked.
+        """Write a version, retrying after unit attentions.
+
+        The retry is safe: the disk accepts writes only from the holder, and this incarnation has
+        not reacquired the disk since its read.
         """
         content = sealed(version, body)
         lba = slot_at(version) // self.block_bytes
@@ -149,17 +159,19 @@ class WitnessRegister:
                     return (yield from self._came_of(version, body))
                 case Outcome.FAILED:
                     break
-        raise answer.error or MediumError("the disk did not say what became of a write")
+        raise answer.error or MediumError("the disk did not report the outcome of a write")
 
     def _came_of(self, version: int, body: bytes) -> Talk[bool]:
-        """A write that was aborted has ended, and the disk shows whether it was in time."""
+        """Read back the slot to learn whether an aborted write took effect."""
         records = yield from self._records()
         newest, _ = newest_of(records)
         if newest < version:
             return False
         found = version_in(records, version)
         if found is None:
-            raise PathLost("the disk has gone on too far to show what became of a write")
+            raise PathLost(
+                "the outcome of a write is unknown: newer versions have overwritten its slot"
+            )
         return found == body
 
 
@@ -176,6 +188,6 @@ def _opened(body: bytes) -> WitnessRecord:
         return unpacked(msgpack.unpackb(body))
     except (ValueError, TypeError, ProtocolError, msgpack.UnpackException) as error:
         raise NotReady(
-            f"the record on the disk witness cannot be read ({error}); give the cluster another"
-            " witness, or a blank disk once no node runs"
+            f"the record on the disk witness cannot be read ({error}); give the cluster another "
+            "witness, or stop all nodes and provide a blank disk"
         ) from error

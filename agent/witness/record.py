@@ -1,7 +1,7 @@
-"""What the witness remembers, who may write it when, and whose votes it would turn into a quorum.
+"""The witness record, the timing of a hold, and when the witness's vote counts.
 
-The witness is a register with a version. It knows nobody and counts nothing: whoever wants to write
-names the version that it has read, and exactly one of two who name the same one writes.
+The witness is a passive, versioned compare-and-swap register. A writer names the version that it
+read, and of two writers that name the same version exactly one succeeds.
 """
 
 from collections.abc import Collection
@@ -21,15 +21,15 @@ from protocol.names import (
 from protocol.schema import Shapes
 
 NOBODY = Incarnation("")
-"""The holder of a witness that was released."""
+"""The holder recorded in a released witness."""
 
 
 @dataclass(frozen=True, slots=True)
 class WitnessRecord:
-    """One version of the witness's memory. `view` and `index` are the newest view and vote
-    configuration that were acknowledged with its vote.
+    """One version of the witness's content.
 
-    A disk witness has a copy of that configuration, a file share witness only its index.
+    `view` and `index` are the newest view and vote configuration acknowledged with its vote. A disk
+    witness also stores that configuration in `copy`; a file share witness only its index.
     """
 
     cluster: ClusterId
@@ -42,14 +42,16 @@ class WitnessRecord:
 
 
 class WitnessPort(Protocol):
-    """The place that all nodes reach. Every failure is an error of `protocol.errors`."""
+    """Shared storage for the record. Failures raise `protocol.errors` types."""
 
     def read(self) -> tuple[int, WitnessRecord | None]:
-        """The newest version and its record; version 0 was never written."""
+        """Return the newest version and its record. Version 0 means never written."""
 
     def write_if(self, version: int, record: WitnessRecord) -> bool:
-        """Make `record` version + 1 if `version` is still the newest. False: somebody else has
-        written, before this or right after it; either way this one counts for nothing.
+        """Store `record` as `version + 1` if `version` is still the newest.
+
+        False means that another node wrote just before or just after. In both cases, treat this
+        write as failed.
         """
 
 
@@ -58,13 +60,13 @@ _RECORD = _SHAPES.of(WitnessRecord)
 
 
 def packed(record: WitnessRecord) -> list[Any]:
-    """The record as plain data; `ProtocolError` if it is none that could be read again."""
+    """Convert the record to plain data. Raises `ProtocolError` if it could not be read back."""
     plain: list[Any] = _RECORD.pack(record)
     return plain
 
 
 def unpacked(plain: Any) -> WitnessRecord:
-    """What `packed` made; `ProtocolError` if it is anything else."""
+    """Invert `pack_record`. Raises `ProtocolError` for malformed data."""
     record: WitnessRecord = _RECORD.unpack(plain)
     return record
 
@@ -72,8 +74,9 @@ def unpacked(plain: Any) -> WitnessRecord:
 def left_to(
     cluster: ClusterId, record: WitnessRecord | None, witness: Witness
 ) -> WitnessRecord | None:
-    """What of the record counts for `cluster`: nothing, if it is another one's that has released
-    this witness and does without it since. Only a disk tells that, by its copy of the votes.
+    """Return the record, or None if another cluster has released and stopped using the witness.
+
+    Only a disk witness can show that, through its copy of the vote configuration.
     """
     if record is None or record.cluster == cluster or record.holder != NOBODY:
         return record
@@ -83,27 +86,28 @@ def left_to(
     return record if counted is not None and counted.path == witness.path else None
 
 
-# ---- how long a hold lasts, seen from both sides
+# ---- duration of a hold, for the holder and for a contender
 
 
 def usable_s(hold_s: float, drift_rate: float) -> float:
-    """How long its holder uses the witness, on the holder's clock, from when it began the write."""
+    """Return how long the holder may use the vote, on its clock, from the start of its write."""
     return hold_s * (1 - drift_rate) / (1 + drift_rate)
 
 
 def expires_after_s(hold_s: float, drift_rate: float) -> float:
-    """How long a contender waits, on its own clock, from when it first saw the record.
+    """Return how long a contender must wait, on its clock, after it first saw the record.
 
-    The holder began to write it before anybody could see it, so all that it promised has run out.
+    The holder started the write before anyone could see it, so by then all its lease grants have
+    expired.
     """
     return hold_s * (1 + drift_rate) / (1 - drift_rate)
 
 
-# ---- whose votes it decides
+# ---- when the vote counts
 
 
 def would_decide(votes: VoteConfig, supporters: Collection[NodeName]) -> bool:
-    """Whether the witness's vote makes a quorum of the votes of `supporters`, which are none."""
+    """Return whether `supporters` lack a quorum but would have one with the witness's vote."""
     if votes.witness is None:
         return False
     counted = sum(weight for node, weight in votes.votes if node in supporters)
@@ -111,13 +115,14 @@ def would_decide(votes: VoteConfig, supporters: Collection[NodeName]) -> bool:
 
 
 def is_as_new(view: View, record: WitnessRecord) -> bool:
-    """Whether the witness has acknowledged nothing newer than `view`."""
+    """Return whether `view` is at least as new as anything the witness has acknowledged."""
     return view.number >= record.view and view.votes.index >= record.index
 
 
 def is_carried_in(view: View | None, record: WitnessRecord) -> bool:
-    """Whether a holder that lives by `view` may promise the vote: it counts there, and the witness
-    has acknowledged nothing newer.
+    """Return whether a holder with `view` may cast the witness's vote.
+
+    The witness must have a vote in that view and must have acknowledged nothing newer.
     """
     return (
         view is not None

@@ -1,6 +1,4 @@
-"""What a node knows of the witness, of its own hold on it and of its wish for it, each as long as
-it is true, and the one word that this makes for reports.
-"""
+"""The parts of a node's witness state, and the summary of them that it reports."""
 
 from dataclasses import dataclass, replace
 
@@ -10,7 +8,7 @@ from protocol.names import Incarnation, WitnessState
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """The newest version that this life knows of, and since when it has not changed."""
+    """The newest version that this incarnation has seen, and when it first saw it."""
 
     version: int
     record: WitnessRecord | None
@@ -19,7 +17,7 @@ class Seen:
 
 @dataclass(frozen=True, slots=True)
 class Held:
-    """The last renewal that succeeded, and when it was begun."""
+    """The last successful renewal, and when its write started."""
 
     begun_at: float
     record: WitnessRecord
@@ -27,20 +25,22 @@ class Held:
 
 @dataclass(frozen=True, slots=True)
 class Contending:
-    """It wants the witness since `since_s`, and lets those of a lower rank go first."""
+    """This node has wanted the witness since `since_s`. Nodes of lower rank go first."""
 
     since_s: float
     rank: int
 
 
 def until_s(held: Held, drift_rate: float) -> float:
-    """When its holder stops using the witness."""
+    """Return the time at which the holder must stop using the vote."""
     return held.begun_at + usable_s(held.record.hold_s, drift_rate)
 
 
 def shortened(held: Held | None, renewal: Held, drift_rate: float) -> Held | None:
-    """What may be used of a hold while `renewal` is being written: under shorter clocks others may
-    see that, and wait it out, before the answer comes.
+    """Return the hold that remains usable while `renewal` is being written.
+
+    If the renewal has a shorter hold time, other nodes may read it and wait it out before the write
+    is acknowledged.
     """
     if held is None or until_s(held, drift_rate) <= until_s(renewal, drift_rate):
         return held
@@ -49,15 +49,17 @@ def shortened(held: Held | None, renewal: Held, drift_rate: float) -> Held | Non
 
 
 def holder_of(seen: Seen | None) -> Incarnation:
-    """Whose the witness is as far as one knows."""
+    """Return the last known holder."""
     return NOBODY if seen is None or seen.record is None else seen.record.holder
 
 
 def state_of(
     seen: Seen | None, is_held: bool, is_newer: bool, is_wanted: bool, failed: bool
 ) -> WitnessState:
-    """The word for it. A holder whose hold lasts still carries the vote when a look fails, unless
-    the witness has acknowledged something newer than the holder lives by (`is_newer`).
+    """Summarise the state for reports.
+
+    A holder keeps the vote through a failed read while its hold lasts. It cannot use it if the
+    witness has acknowledged something newer than its view (`is_newer`).
     """
     if failed and not is_held:
         return WitnessState.UNREACHABLE

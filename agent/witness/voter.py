@@ -1,10 +1,9 @@
-"""One node's dealings with the witness: it looks, takes, renews and releases, and knows until when
-it may use the vote that it carries.
+"""The state machine that reads, acquires, renews and releases the witness's vote.
 
-Everything rests on two sums (docs/concepts/protocol.md, the witness). A holder uses the vote until
-H after it *began* its last successful renewal, less the drift. Who wants the witness of a silent
-holder waits H, with the allowance for drift, after it has *seen* that renewal. So no two nodes use
-the vote at the same time.
+Safety rests on two bounds (see "The witness" in docs/concepts/protocol.md), where H is the hold
+time. A holder uses the vote until H minus clock drift after it *started* its last successful
+renewal. A contender waits H plus clock drift after it *saw* that renewal. Two nodes therefore never
+use the vote at the same time.
 """
 
 from agent.actions import ReadWitness, WriteWitness
@@ -36,10 +35,10 @@ from protocol.names import (
 )
 
 RESTART_S = 15.0
-"""How long who gave up taking the witness rests before it tries again (WitnessRestartInterval)."""
+"""Backoff after giving up on acquiring the witness (WitnessRestartInterval)."""
 
 UNANSWERED_MAX_S = 10.0
-"""After this the machine begins anew even if its edge has lost the answer."""
+"""After this, an operation counts as failed even if the I/O layer never reported a result."""
 
 FOREVER = float("inf")
 
@@ -47,8 +46,9 @@ Deed = ReadWitness | WriteWitness
 
 
 class Carrier:
-    """The pure machine. At most one reading or writing is under way; `next_s` is when it wants to
-    be asked again what is due.
+    """The pure state machine. At most one read or write is in flight.
+
+    Call `poll` again at `next_s`.
     """
 
     def __init__(
@@ -75,22 +75,24 @@ class Carrier:
         self._under_way: Deed | None = None
         self._failed = ""
         self._looks_first = True
-        """What it knows of the version may be old: it reads before it writes."""
+        """The known version may be stale, so read before writing."""
 
         self._useful_s = NEVER
-        """When it last had a use for the witness that it holds."""
+        """When this node last needed the witness that it holds."""
 
         self._stopped = False
-        """It holds the witness without a use for it: it promises nothing, and will release it."""
+        """The witness is held but no longer needed: grant no leases, and release it."""
 
         self._vouched: tuple[Witness, ViewNumber, int] | None = None
-        """The newest view and index that this life has written, and where."""
+        """The witness, view number and configuration index that this incarnation last wrote."""
 
-    # ---- what it goes by
+    # ---- inputs
 
     def live_by(self, view: View, cluster: ClusterId, now: float) -> None:
-        """Carry the vote in `view` from now on. The witness of the view before is kept until it has
-        been released, and hears of the new view first: the old votes may need its word.
+        """Use the vote in `view` from now on.
+
+        The previous view's witness is kept until it has been released. The new view is written to
+        it first, because the old configuration may need its acknowledgement.
         """
         self._view, self._cluster = view, cluster
         if self._votes is None or view.votes.index >= self._votes.index:
@@ -100,8 +102,10 @@ class Carrier:
             self.next_s = min(self.next_s, now)
 
     def ask(self, votes: VoteConfig, cluster: ClusterId, now: float) -> None:
-        """A coordinator asks for the witness of `votes`. An older configuration than this node
-        knows asks for nothing: the status says what is newer.
+        """Handle a coordinator's request to acquire the witness of `votes`.
+
+        A configuration older than the one this node knows is ignored; the status reports the newer
+        one.
         """
         if self._votes is not None and votes.index < self._votes.index:
             return
@@ -113,8 +117,9 @@ class Carrier:
             self.next_s = min(self.next_s, now)
 
     def _choose(self, now: float) -> None:
-        """Turn to the witness of the newest votes, once the one before is not held any more. Votes
-        that somebody asked for, and that no view has brought, are forgotten in the end.
+        """Switch to the witness of the newest configuration, once the old one is not held.
+
+        A requested configuration that no view confirms is dropped when the request expires.
         """
         if self._view is not None and now >= self._asked_until_s:
             self._votes = self._view.votes
@@ -126,16 +131,16 @@ class Carrier:
         self._failed = ""
         self.next_s = FOREVER if wanted is None else now
 
-    # ---- what it knows
+    # ---- state
 
     @property
     def _is_holder(self) -> bool:
-        """The newest record that it knows of is its own: what it wrote was not overwritten."""
+        """Whether the newest known record names this incarnation as the holder."""
         return holder_of(self._seen) == self._incarnation
 
     @property
     def usable_until_s(self) -> float:
-        """Until when the vote may be promised and counted in the adopted view, by this clock."""
+        """The local time until which the vote may be granted and counted in the adopted view."""
         held = self._held
         if (
             held is None
@@ -148,19 +153,21 @@ class Carrier:
         return until_s(held, self.timing.drift_rate)
 
     def vouches_for(self, view: View) -> bool:
-        """The witness has acknowledged `view`: no holder that lives by an older one will ever carry
-        its vote again. In a view without a witness it is the one of the view before that has.
+        """Return whether the witness has acknowledged `view`.
+
+        If so, no holder with an older view can ever use its vote again. For a view without a
+        witness, the previous view's witness counts.
         """
         if self._vouched is None:
             return False
         witness, number, index = self._vouched
         if view.votes.witness not in (None, witness):
             return False
-        # Like any voter it acknowledges nothing that is older than what it acknowledged last.
+        # Like any voter, it acknowledges nothing older than its last acknowledgement.
         return number == view.number and index == view.votes.index
 
     def status(self, now: float) -> WitnessStatus | None:
-        """How this node finds the witness, for reports; None where there is none."""
+        """Return the witness status for reports, or None if there is no witness."""
         if (votes := self._votes) is None or self.witness is None:
             return None
         record = None if self._seen is None else self._seen.record
@@ -178,10 +185,10 @@ class Carrier:
         is_wanted = self._contending is not None
         return state_of(self._seen, is_held, is_newer, is_wanted, bool(self._failed))
 
-    # ---- what is due
+    # ---- scheduling
 
     def due(self, now: float, around: Around) -> list[Deed]:
-        """What to do at the witness now, if it is time."""
+        """Return the read or write that is due now, if any."""
         if now < self.next_s:
             return []
         if self._under_way is not None:
@@ -189,7 +196,7 @@ class Carrier:
             if now < lost_s:
                 self.next_s = lost_s
                 return []
-            self._fail("it did not answer", now)
+            self._fail("the witness did not respond", now)
         self._choose(now)
         if self.witness is None:
             self.next_s = FOREVER
@@ -202,8 +209,10 @@ class Carrier:
         return [] if self._under_way is None else [self._under_way]
 
     def _as_holder(self, witness: Witness, now: float, around: Around) -> Deed | None:
-        """Renew it. Who has no use for it any more lets every promise run out and releases it, but
-        the witness hears of the view that its holder lives by first: the old votes may need that.
+        """Renew the hold, or release it once it is not needed and all its grants have expired.
+
+        The holder's current view is written first, because the old configuration may need that
+        acknowledgement.
         """
         self._contending = None
         self._stopped = not self._has_use(now, around)
@@ -212,7 +221,7 @@ class Carrier:
         if not self._stopped:
             return self._renewal(witness, now, around)
         if now >= around.spent_until_s:
-            # From here on another may take it at once, whether an answer comes or not.
+            # From here on another node may acquire it, even if this write is never acknowledged.
             self._held = None
             return WriteWitness(witness, self._version, self._record(witness, NOBODY), now)
         if self._view is not None and not self._has_told(self._view):
@@ -221,12 +230,16 @@ class Carrier:
         return None
 
     def _has_use(self, now: float, around: Around) -> bool:
-        """A holder keeps it while it has a lease, for L after that, and while it is asked to."""
+        """Return whether the holder still needs the witness.
+
+        It does while it has a lease, for one lease duration afterwards, and during a coordinator's
+        request.
+        """
         assert self._votes is not None
         if self._votes.witness != self.witness:
             return False
         if now < around.lease_end_s:
-            self._asked_until_s = NEVER  # what it was asked for has come
+            self._asked_until_s = NEVER  # the request has achieved its purpose: there is a lease
         if now < self._asked_until_s:
             self._useful_s = now
             return True
@@ -267,8 +280,10 @@ class Carrier:
         )
 
     def _is_open(self, now: float) -> bool:
-        """Whether what the witness remembers leaves room for this node. Who is asked may live by an
-        older view, or by none: it gets a newer one from whoever asks, and carries the vote then.
+        """Return whether the witness's record allows this node to acquire it.
+
+        On a coordinator's request, the node may have an older view or none. It gets a newer view
+        from that coordinator and uses the vote only then.
         """
         assert self._votes is not None
         record, view = None if self._seen is None else self._seen.record, self._view
@@ -279,7 +294,7 @@ class Carrier:
         return record is None or is_as_new(view, record)
 
     def _take_s(self) -> float:
-        """When it may write itself in: nobody uses the vote any more, and its turn has come."""
+        """Return when this node may acquire: after the last hold has expired, delayed by rank."""
         if self._contending is None or self._seen is None:
             return FOREVER
         record, turn_s = self._seen.record, self._contending.rank * self.timing.delay_s
@@ -288,11 +303,11 @@ class Carrier:
         silence_s = expires_after_s(record.hold_s, self.timing.drift_rate)
         return self._seen.since_s + silence_s + turn_s
 
-    # ---- what it writes
+    # ---- building records
 
     @property
     def _version(self) -> int:
-        assert self._seen is not None, "it has looked"
+        assert self._seen is not None, "the witness must be read first"
         return self._seen.version
 
     def _renewal(self, witness: Witness, now: float, around: Around) -> WriteWitness:
@@ -301,7 +316,10 @@ class Carrier:
         return WriteWitness(witness, self._version, record, now)
 
     def _record(self, witness: Witness, holder: Incarnation, used_s: float = 0.0) -> WitnessRecord:
-        """What it knows only grows. What is used under longer clocks yet makes the hold longer."""
+        """Build the next record. Its view and index never decrease.
+
+        The hold is extended to cover grants that were made under earlier, longer timing settings.
+        """
         known = None if self._seen is None else self._seen.record
         index, number, copy = (0, ViewNumber(0), None)
         if known is not None:
@@ -319,20 +337,20 @@ class Carrier:
         told = (ViewNumber(0), 0) if record is None else (record.view, record.index)
         return told[0] >= view.number and told[1] >= view.votes.index
 
-    # ---- what came of it
+    # ---- results
 
     def read(self, event: WitnessRead, now: float) -> str:
-        """Returns a sentence for the log if the witness is not this cluster's."""
+        """Handle a read result. Return a message to log if the witness is another cluster's."""
         action = self._under_way
         if not isinstance(action, ReadWitness) or event.begun_at != action.begun_at:
-            return ""  # an answer that was given up, or that an earlier life waited for
+            return ""  # abandoned, or requested by an earlier incarnation
         record, was_holder = left_to(self._cluster, event.record, action.witness), self._is_holder
         seen = self._seen
         if record is not None and self._cluster and record.cluster != self._cluster:
-            return self._fail(f"it belongs to cluster {record.cluster}", now)
+            return self._fail(f"the witness belongs to cluster {record.cluster}", now)
         self._under_way, self._failed, self._looks_first = None, "", False
         if seen is not None and event.version < seen.version:
-            # Somebody has emptied it: what was promised runs out as if it were still there.
+            # The witness was wiped. Wait out the last known hold as if it were still there.
             record = record or seen.record
             self._seen = Seen(event.version, record, now)
         elif seen is None or event.version != seen.version:
@@ -342,7 +360,7 @@ class Carrier:
         if not self._is_holder:
             self._held = None
         elif not was_holder:
-            self._useful_s = now  # it was taken by a write whose answer was lost
+            self._useful_s = now  # acquired by a write whose result was lost
         self._go_on(action, now, self._is_holder)
         return ""
 
@@ -352,7 +370,7 @@ class Carrier:
             return
         self._under_way, self._failed = None, ""
         if not event.ok:
-            # Somebody else has written, and may use the vote as soon as ours is over.
+            # Another node has written, and may use the vote as soon as our hold ends.
             self._held, self._looks_first = None, True
             self._go_on(action, now, True)
             return
@@ -370,7 +388,7 @@ class Carrier:
             self._go_on(action, now, False)
 
     def failed(self, event: WitnessFailed, now: float) -> str:
-        """Returns the reason if it is news."""
+        """Handle a failure. Return the reason to log, unless the previous operation failed too."""
         action = self._under_way
         if action is None or event.begun_at != action.begun_at:
             return ""
@@ -378,13 +396,13 @@ class Carrier:
 
     def _fail(self, reason: str, now: float) -> str:
         action, is_news = self._under_way, not self._failed
-        assert action is not None, "only what was begun can fail"
+        assert action is not None, "no operation is in flight"
         self._under_way, self._failed, self._looks_first = None, reason, True
         self._go_on(action, now, False)
         return reason if is_news else ""
 
     def _go_on(self, action: Deed, now: float, at_once: bool) -> None:
-        """The next look or renewal is due a delay after this one was begun, or sooner."""
+        """Schedule the next operation one interval after this one started, or sooner."""
         if self.witness is None:
             return
         self.next_s = now if at_once else max(now, action.begun_at + self.timing.delay_s)

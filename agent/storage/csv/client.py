@@ -1,16 +1,16 @@
-"""How one node uses one shared volume: straight to the disk, through its owner, or not just now.
+"""The CSV client state machine: chooses direct, redirected or queued I/O for one volume.
 
-What is known (where the volume is, whether the owner is reached, how the disk is) changes by
-events, and after each the machine takes the one step that leads from what the owner has agreed to
-towards what is wanted. While a step is under way file I/O waits; so what was begun one way has
-ended, or was aborted by the owner, before anything goes the other way.
+Events update the volume's placement, the connection to the owner and the state of the disk. After
+each event, the machine takes one step from the mode that the owner has agreed to towards the
+desired mode. File I/O waits during a step, so all I/O in the old mode has ended, or been aborted by
+the owner, before any starts in the new mode.
 
 ```text
-queued       nobody serves the volume, or not yet          I/O waits (event 5120)
-switching    drain, or ask the owner                        I/O waits
-direct       the owner knows, and the path is up            to the disk
-redirected   the owner has aborted what was under way       through the owner (event 5121)
-ended        the disk is lost for this life, or maintenance
+queued       no owner serves the volume yet              I/O waits (event 5120)
+switching    draining, or waiting for the owner's reply  I/O waits
+direct       the owner has agreed and a path is up       to the disk
+redirected   the owner has aborted in-flight I/O         through the owner (event 5121)
+ended        the disk is lost for this incarnation, or in maintenance mode
 ```
 """
 
@@ -23,20 +23,20 @@ from agent.storage.csvfs.extents import Extent, runs
 from protocol.disks import GENERATION_LAST, VolumeAccess, VolumeMode
 from protocol.names import Epoch, Incarnation
 
-NOT_PLACED = "The coordinator has not said yet who owns the volume."
+NOT_PLACED = "The coordinator has not yet announced the volume's owner."
 
 
 class Phase(enum.Enum):
-    QUEUED = "nobody serves it, or not yet"
-    SWITCHING = "from one way to the other"
-    DIRECT = "straight to the disk"
+    QUEUED = "no owner serves the volume yet"
+    SWITCHING = "changing between direct and redirected I/O"
+    DIRECT = "directly to the disk"
     REDIRECTED = "through the owner"
-    MAINTENANCE = "it is not for use"
-    LOST = "the disk is lost for this life"
+    MAINTENANCE = "in maintenance mode"
+    LOST = "the disk is lost for this incarnation"
 
 
 class _Agreed(enum.Enum):
-    """What the owner under the present epoch and connection knows of this node."""
+    """The I/O mode that the owner has agreed to, for the current epoch and connection."""
 
     NOTHING = enum.auto()
     DIRECT = enum.auto()
@@ -51,23 +51,26 @@ class _Step(enum.Enum):
 
 @dataclass(slots=True)
 class OpenFile:
-    """A file that somebody on this node has open, under whichever owner."""
+    """A file that is open on this node. It stays open when the volume's owner changes."""
 
     wanted: client_events.FileWanted
     epoch: Epoch | None = None
-    """Of the owner that has opened it; None while none has."""
+    """The epoch of the owner that opened it, or None if none has yet."""
 
     grant: int = 0
     size_bytes: int = 0
     extents: tuple[Extent, ...] = ()
     is_current: bool = True
-    """Whether `extents` say all that was written; after redirected writes they do not."""
+    """Whether `extents` reflect all writes. Redirected writes make them stale."""
 
     refusal: tuple[str, str] | None = None
 
 
 class VolumeClient:
-    """Feed it events; ask it `way` for each read and write. It does no I/O and knows no clock."""
+    """The client state machine of one volume. It performs no I/O and has no clock.
+
+    Pass events to `handle`, and call `route` for each read and write.
+    """
 
     def __init__(self, me: Incarnation) -> None:
         self.me = me
@@ -75,32 +78,34 @@ class VolumeClient:
         self.phase = Phase.QUEUED
         self.reason = NOT_PLACED
         self.turn = 1
-        """Grows whenever the way changes: what began in an older turn went another way."""
+        """Incremented on every phase change, to recognise I/O that started in an earlier mode."""
 
         self.disk = client_events.DiskSeen(
-            0, is_usable=False, reason="No path to the disk was seen yet."
+            0, is_usable=False, reason="No path to the disk has been found yet."
         )
         self.files: dict[int, OpenFile] = {}
         self.is_reached = False
-        """Whether a connection to the present owner stands, or is being made anew."""
+        """Whether the current owner is connected, or is being reconnected."""
 
         self._agreed = _Agreed.NOTHING
         self._step = _Step.NONE
         self._gave_up = 0
-        """The newest generation of keys that this node uses no more."""
+        """The newest key generation that this node has given up."""
 
         self._doubted = 0
-        """The newest generation under which I/O ended without an answer, whenever it began: it may
-        still reach the disk, so nothing goes there again before its key is gone."""
+        """The newest key generation with I/O that ended unanswered, whenever it started.
+
+        That I/O may still reach the disk, so direct I/O stops until the key is removed.
+        """
 
         self._direct_under, self._direct_since = 0, 0
-        """The generation of the present or last direct phase, and its first turn."""
+        """The key generation of the current or last direct phase, and its first `mode_seq`."""
 
         self._was_redirected = False
 
         self._shown: tuple[VolumeAccess, str] | None = None
 
-    # ---- the door
+    # ---- entry point
 
     def handle(self, event: ClientEvent) -> list[ClientAction]:
         out = self._handle(event)
@@ -134,7 +139,7 @@ class VolumeClient:
                 is_off = self.place is not None and self.place.mode is VolumeMode.OFFLINE
                 return VolumeAccess.OFFLINE if is_off else VolumeAccess.QUEUED
 
-    # ---- what happened
+    # ---- events
 
     def _handle(self, event: ClientEvent) -> list[ClientAction]:
         match event:
@@ -174,19 +179,21 @@ class VolumeClient:
             case client_events.FileLeft(handle):
                 return self._left(handle)
             case _:
-                pass  # of a connection, a turn or an epoch that is over
+                pass  # stale: from an earlier connection, mode or epoch
         return []
 
     def _io_failed(self, reason: str) -> None:
-        """Also where the way is another one by now: the key is what can still be abused."""
+        """Distrust the key even if the mode has changed since: its I/O may still arrive."""
         if self._direct_under > self._gave_up:
             self._doubted = self._direct_under
             if self.disk.generation <= self._doubted:
                 self.disk = replace(self.disk, is_usable=False, reason=reason)
 
     def _look_again(self) -> list[ClientAction]:
-        """What was written through the owner is written now, though the extents known here say that
-        it never was; reads would show zeros.
+        """Refresh the extents of open files after redirected I/O.
+
+        The cached extents still mark blocks written through the owner as unwritten, so direct reads
+        would return zeros.
         """
         here = [(h, f) for h, f in sorted(self.files.items()) if f.epoch == self.epoch]
         if self._was_redirected:
@@ -208,9 +215,9 @@ class VolumeClient:
         if not moved:
             return []
         self._forget_owner(
-            "The volume has no owner at present."
+            "The volume currently has no owner."
             if place.owner is None
-            else f"The owner under epoch {place.epoch} is not reached yet."
+            else f"Not yet connected to the owner at epoch {place.epoch}."
         )
         return [client_events.HangUp()] if place.owner is None else [client_events.Reach(place)]
 
@@ -235,30 +242,30 @@ class VolumeClient:
         if event.epoch != self.epoch:
             return []
         if file is None:
-            return [client_events.ReturnGrant(event.grant)]  # it was left while the owner opened it
+            return [client_events.ReturnGrant(event.grant)]  # closed while the owner was opening it
         is_same = (file.epoch, file.grant) == (event.epoch, event.grant)
         before, file.epoch, file.grant = file.grant, event.epoch, event.grant
         if not is_same or _written_blocks(event.extents) >= _written_blocks(file.extents):
-            # What was written stays so: an answer that says less was overtaken on its way.
+            # Blocks never revert to unwritten, so a reply with fewer written blocks is stale.
             file.size_bytes, file.extents = event.size_bytes, event.extents
         file.is_current = True
         if before not in (0, event.grant):
             return [
                 client_events.ReturnGrant(before),
                 client_events.Wake(),
-            ]  # of an earlier owner, in its journal
+            ]  # the old grant came from an earlier owner and is still in the journal
         return [client_events.Wake()]
 
     def _left(self, handle: int) -> list[ClientAction]:
         file = self.files.pop(handle, None)
         if file is None or file.epoch != self.epoch or not self.is_reached:
-            return []  # the next owner takes the grants of who has not opened anew
+            return []  # the next owner revokes the grants of holders that do not reopen
         return [client_events.ReturnGrant(file.grant)]
 
     def _waits(self, step: _Step, turn: int) -> bool:
         return self._step is step and turn == self.turn
 
-    # ---- the next step
+    # ---- choosing the next step
 
     @property
     def _may_be_direct(self) -> bool:
@@ -291,21 +298,22 @@ class VolumeClient:
     def _switch(self) -> list[ClientAction]:
         out: list[ClientAction] = []
         if not self._may_be_direct:
-            # A path that is down the owner sees itself; a write of its own that got no answer it
-            # does not.
+            # The owner notices a failed path by itself, but not an unanswered write of its local
+            # client.
             spent = self._doubted if self.is_owner else self.disk.generation
             if spent > self._gave_up:
                 self._gave_up = spent
                 out.append(client_events.GiveUpKey(spent))
             if self.is_owner:
-                # Nobody can serve it from here: its owner gives it up, and a higher epoch comes.
+                # The owner cannot redirect to itself. It releases the disk, and a new epoch
+                # follows.
                 return [*out, *self._to(Phase.QUEUED, self.disk.reason)]
         was_queued = self.phase is Phase.QUEUED
         self._turn_to(Phase.QUEUED if was_queued else Phase.SWITCHING, self._why_switching())
         self._step = _Step.DRAINING
         if self._may_be_direct:
             return [*out, client_events.Drain(self.turn)]
-        # The owner aborts what is under way; waiting for its end could take as long as a path.
+        # The owner aborts in-flight I/O. Draining it could take as long as a path timeout.
         return [*out, *self._ask()]
 
     def _ask(self) -> list[ClientAction]:
@@ -316,9 +324,11 @@ class VolumeClient:
 
     def _why_redirected(self) -> str:
         if self._may_be_direct:
-            return "Redirected access is turned on for the volume."
+            return "Redirected access is enabled for the volume."
         if self._gave_up >= GENERATION_LAST:
-            return "This life of the node has used up its registrations; it begins anew to go back."
+            return (
+                "This node has used up its registration keys; restart it to return to direct I/O."
+            )
         return self.disk.reason or "This node has no granted path to the disk."
 
     def _why_switching(self) -> str:
@@ -338,16 +348,17 @@ class VolumeClient:
         self.phase, self.reason = phase, reason
         self.turn += 1
 
-    # ---- how a read or write goes
+    # ---- routing of reads and writes
 
     def way(self, handle: int, offset: int, length_bytes: int, writes: bool) -> Way:
-        """How to do it now. Whoever was told `Wait` asks again after `Wake`; whoever failed asks
-        again at once.
+        """Return how to perform this I/O now.
+
+        After `Wait`, call again on `Wake`. After a failed attempt, call again at once.
         """
         file = self.files.get(handle)
         if file is None:
             return client_events.Ended(
-                client_events.Never.CLOSED, "closed", "The file is not open any more."
+                client_events.Never.CLOSED, "closed", "The file is no longer open."
             )
         if self.phase is Phase.LOST:
             return client_events.Ended(client_events.Never.DISK_LOST, "disk-lost", self.reason)

@@ -1,6 +1,4 @@
-"""What a node's use of one shared volume is made of: what can happen, what is wanted then, and how
-a piece of I/O goes at this moment.
-"""
+"""Events, actions and I/O routes of the CSV client state machine."""
 
 import enum
 from dataclasses import dataclass
@@ -10,12 +8,12 @@ from protocol.disks import VolumeAccess, VolumeMode
 from protocol.names import Epoch, Incarnation, VmName
 
 Address = tuple[str, str, int]
-"""This node's address on a network, the owner's there, and the owner's port."""
+"""This node's address on a network, the owner's address on it, and the owner's port."""
 
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """Where a volume is served, under which epoch, and how everybody is to use it."""
+    """A volume's owner, epoch and access mode."""
 
     epoch: Epoch
     owner: Incarnation | None
@@ -28,21 +26,21 @@ class Place:
 
 @dataclass(frozen=True, slots=True)
 class Placed:
-    """The coordinator said where the volume is."""
+    """The coordinator announced the volume's placement."""
 
     place: Place
 
 
 @dataclass(frozen=True, slots=True)
 class OwnerReached:
-    """A connection to the owner under `epoch` stands where none stood."""
+    """A connection to the owner at `epoch` was established after there was none."""
 
     epoch: Epoch
 
 
 @dataclass(frozen=True, slots=True)
 class OwnerLost:
-    """The owner could not be reached on any network, or does not serve the volume any more."""
+    """The owner is unreachable on all networks, or no longer serves the volume."""
 
     epoch: Epoch
     reason: str
@@ -50,8 +48,10 @@ class OwnerLost:
 
 @dataclass(frozen=True, slots=True)
 class DiskSeen:
-    """How this node's own way to the disk is. `is_usable`: a path is up whose registration, under
-    the key of `generation`, was granted.
+    """The state of this node's own access to the disk.
+
+    `is_usable` means that a path is up, and its registration with the key of `generation` has been
+    granted.
     """
 
     generation: int
@@ -62,7 +62,7 @@ class DiskSeen:
 
 @dataclass(frozen=True, slots=True)
 class IoFailed:
-    """Direct I/O that began in `turn` got no answer: nobody knows what became of it."""
+    """Direct I/O that started in `mode_seq` got no response. Its outcome is unknown."""
 
     turn: int
     reason: str
@@ -70,7 +70,7 @@ class IoFailed:
 
 @dataclass(frozen=True, slots=True)
 class KeyRefused:
-    """Direct I/O that began in `turn` was refused: this node's key is not registered any more."""
+    """Direct I/O that started in `mode_seq` was rejected: the key is no longer registered."""
 
     turn: int
     reason: str
@@ -78,28 +78,28 @@ class KeyRefused:
 
 @dataclass(frozen=True, slots=True)
 class Drained:
-    """Nothing that began before `turn` is under way any more."""
+    """All I/O that started before `mode_seq` has ended."""
 
     turn: int
 
 
 @dataclass(frozen=True, slots=True)
 class RedirectAgreed:
-    """The owner has ended whatever this node had under way, and serves it redirected."""
+    """The owner has aborted this node's in-flight I/O and now serves redirected I/O."""
 
     turn: int
 
 
 @dataclass(frozen=True, slots=True)
 class DirectAgreed:
-    """The owner knows that file data of this node goes straight to the disk."""
+    """The owner has acknowledged that this node does direct I/O."""
 
     turn: int
 
 
 @dataclass(frozen=True, slots=True)
 class FileWanted:
-    """Somebody on this node opens a file; `handle` is its number here, never used again."""
+    """A local caller is opening a file. `handle` is a local number that is never reused."""
 
     handle: int
     path: str
@@ -110,7 +110,7 @@ class FileWanted:
 
 @dataclass(frozen=True, slots=True)
 class FileFound:
-    """The owner under `epoch` opened it, or says anew where it lies."""
+    """The owner at `epoch` opened the file or sent its current extents."""
 
     handle: int
     epoch: Epoch
@@ -121,7 +121,7 @@ class FileFound:
 
 @dataclass(frozen=True, slots=True)
 class FileRefused:
-    """The owner under `epoch` will not open it, whoever asks how often."""
+    """The owner at `epoch` refused to open the file. A retry will not help."""
 
     handle: int
     epoch: Epoch
@@ -131,7 +131,7 @@ class FileRefused:
 
 @dataclass(frozen=True, slots=True)
 class FileLeft:
-    """Nobody on this node needs it any more, and nothing of it is under way."""
+    """The file was closed locally and has no I/O in flight."""
 
     handle: int
 
@@ -157,9 +157,9 @@ ClientEvent = (
 
 @dataclass(frozen=True, slots=True)
 class Reach:
-    """Connect to the owner there, network after network, again and again, until told otherwise.
+    """Connect to the owner, trying each network in turn until told otherwise.
 
-    Ends in OwnerReached; in OwnerLost after each round in vain, and when the connection goes.
+    Results in `OwnerConnected`. `OwnerLost` follows each failed round and a lost connection.
     """
 
     place: Place
@@ -167,26 +167,26 @@ class Reach:
 
 @dataclass(frozen=True, slots=True)
 class HangUp:
-    """There is nobody to be connected to."""
+    """Disconnect: the volume has no owner."""
 
 
 @dataclass(frozen=True, slots=True)
 class Drain:
-    """Wait until all I/O that began before `turn` has ended. Ends in Drained."""
+    """Wait for all I/O that started before `mode_seq`. Results in `Drained`."""
 
     turn: int
 
 
 @dataclass(frozen=True, slots=True)
 class GiveUpKey:
-    """Use the disk no more under the key of `generation`; the next registration is another."""
+    """Stop using the key of `generation`. The next registration uses a new key."""
 
     generation: int
 
 
 @dataclass(frozen=True, slots=True)
 class AskRedirect:
-    """Ends in RedirectAgreed, or with the connection."""
+    """Request redirected I/O. Results in `RedirectAgreed` unless the connection is lost."""
 
     turn: int
     generation: int
@@ -194,14 +194,14 @@ class AskRedirect:
 
 @dataclass(frozen=True, slots=True)
 class AskDirect:
-    """Ends in DirectAgreed, or with the connection."""
+    """Request direct I/O. Results in `DirectAgreed` unless the connection is lost."""
 
     turn: int
 
 
 @dataclass(frozen=True, slots=True)
 class AskFile:
-    """Ends in FileFound or FileRefused, or with the connection."""
+    """Open a file. Results in `FileResolved` or `FileRefused` unless the connection is lost."""
 
     handle: int
     path: str
@@ -212,7 +212,7 @@ class AskFile:
 
 @dataclass(frozen=True, slots=True)
 class LookAgain:
-    """Where does the file lie by now? Ends in FileFound or FileRefused, or with the connection."""
+    """Fetch a file's current extents. The results are those of `RequestOpen`."""
 
     handle: int
     grant: int
@@ -225,12 +225,12 @@ class ReturnGrant:
 
 @dataclass(frozen=True, slots=True)
 class Wake:
-    """Let all that waits ask again how it goes, in the order in which it came."""
+    """Wake all waiting I/O in arrival order, so that it asks for its route again."""
 
 
 @dataclass(frozen=True, slots=True)
 class Show:
-    """The volume is used otherwise than before."""
+    """Report a change of the volume's access mode or of the reason for it."""
 
     access: VolumeAccess
     reason: str
@@ -250,12 +250,12 @@ ClientAction = (
     | Show
 )
 
-# ---- how a piece of I/O goes
+# ---- I/O routes
 
 
 @dataclass(frozen=True, slots=True)
 class Straight:
-    """To the disk, as long as `turn` is the present one when it begins."""
+    """Go directly to the disk, provided that `mode_seq` is still current when the I/O starts."""
 
     turn: int
     runs: tuple[Run, ...]
@@ -263,7 +263,7 @@ class Straight:
 
 @dataclass(frozen=True, slots=True)
 class ConvertFirst:
-    """A write to what was never written: the owner prepares it, then ask again."""
+    """The write covers unwritten blocks. Have the owner convert them, then route it again."""
 
     turn: int
     grant: int
@@ -271,17 +271,19 @@ class ConvertFirst:
 
 @dataclass(frozen=True, slots=True)
 class ThroughOwner:
+    """Redirect the I/O through the owner."""
+
     turn: int
     grant: int
 
 
 @dataclass(frozen=True, slots=True)
 class Wait:
-    """Until `Wake`, then ask again."""
+    """Wait for `Wake`, then route the I/O again."""
 
 
 class Never(enum.Enum):
-    """Why no I/O on a file will ever be done by this life of the node."""
+    """Why I/O on a file has failed permanently for this incarnation."""
 
     DISK_LOST = "disk-lost"
     REFUSED = "refused"
@@ -290,6 +292,8 @@ class Never(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class Ended:
+    """Fail the I/O permanently."""
+
     why: Never
     code: str
     reason: str

@@ -1,16 +1,16 @@
-"""One disk that this node owns under one epoch: from the order to own it to the last word.
+"""The CSV owner state machine: one disk at one epoch, from acquisition to release.
 
 ```text
-reserving    who holds the reservation: nobody, a member, or one who was fenced
-mounting     the journal is replayed, the epoch written
-owned        clients are served, if there is a volume
-quiescing    nothing new is admitted; what was admitted ends and is flushed
+reserving    check who holds the reservation: nobody, a member, or a fenced node
+mounting     replay the journal and write the epoch
+owned        serve clients, if the disk has a volume
+quiescing    admit no new requests; finish and flush the admitted ones
 unmounting
-over         nothing happens under this epoch any more
+over         nothing more happens at this epoch
 ```
 
-A deposed owner is not asked to know it: what it sends to the disk is refused by the disk, and what
-it serves it serves only while its lease lasts (`admits`).
+Safety does not depend on a deposed owner noticing: the disk rejects its commands, and it serves
+clients only while its lease lasts (`check_request`).
 """
 
 import enum
@@ -30,7 +30,7 @@ from protocol.messages import ReadFile, VolumeRequest, WriteFile
 from protocol.names import ClusterId, Epoch, Incarnation, VolumeName
 
 NOT_OWNER = "not-owner"
-"""Code of a denial that another epoch will change: who hears it waits for that."""
+"""Denial code that tells the client to wait for a new epoch."""
 
 NOT_REDIRECTED = "not-redirected"
 NO_LEASE = "no-lease"
@@ -38,10 +38,10 @@ FENCED = "fenced"
 
 
 class OwnerPhase(enum.Enum):
-    RESERVING = "seeing to the reservation"
+    RESERVING = "reserving"
     MOUNTING = "mounting"
     OWNED = "owned"
-    QUIESCING = "letting requests end"
+    QUIESCING = "quiescing"
     UNMOUNTING = "unmounting"
     OVER = "over"
 
@@ -52,11 +52,15 @@ class Client:
 
     is_redirected: bool = False
     generation: int = 0
-    """Its keys up to this one are gone from the disk."""
+    """The node's keys up to this generation have been removed from the disk."""
 
 
 class VolumeOwner:
-    """Feed it events, carry out its actions in order; ask it whether a request is served."""
+    """The owner state machine of one disk.
+
+    Pass events to `handle` and execute the actions in order. Call `check_request` before serving a
+    request.
+    """
 
     def __init__(
         self,
@@ -81,9 +85,9 @@ class VolumeOwner:
         self._clear = False
         self._is_private = False
         self._stays = False
-        """What is being unmounted stays this node's."""
+        """Whether this node keeps the disk after the current unmount."""
 
-    # ---- the door
+    # ---- entry point
 
     def handle(self, event: OwnerEvent) -> list[OwnerAction]:
         if self.phase is OwnerPhase.OVER:
@@ -129,11 +133,12 @@ class VolumeOwner:
             case _:
                 return []
 
-    # ---- to own it
+    # ---- acquiring
 
     def _ordered(self, volume: VolumeName) -> list[OwnerAction]:
-        """Said again: with a volume where there was none it is mounted now; a folder that was
-        renamed changes nothing on the disk.
+        """Handle a repeated order, mounting or unmounting if the disk gained or lost a volume.
+
+        Renaming the volume's folder changes nothing on the disk.
         """
         self.volume = volume
         if self.phase is not OwnerPhase.OWNED:
@@ -141,7 +146,7 @@ class VolumeOwner:
         if self.is_mounted and not volume:
             self.phase, self._stays = OwnerPhase.QUIESCING, True
             return [
-                *self._drop_all("The disk is no shared volume any more."),
+                *self._drop_all("The disk is no longer a shared volume."),
                 owner_events.Quiesce(),
             ]
         return self._mount_or_own()
@@ -151,12 +156,14 @@ class VolumeOwner:
     ) -> list[OwnerAction]:
         self._keys = keys
         if self.key not in keys:
-            return self._faulted("This node is not registered with the disk any more.", True)
+            return self._faulted("This node is no longer registered with the disk.", True)
         if holder is None:
             return [owner_events.Reserve()]
         lives = {key_of_life(self.cluster, member) for member in self._members}
         if holder == self.key or holder[: KEY_BYTES - 1] in lives:
-            return self._mount_or_own()  # without a gap: who holds it says nothing about who owns
+            return (
+                self._mount_or_own()
+            )  # any member may hold it; keeping it avoids an unreserved gap
         return [owner_events.TakeReservation(holder)]
 
     def _mount_or_own(self) -> list[OwnerAction]:
@@ -167,8 +174,9 @@ class VolumeOwner:
         return [owner_events.SayTaken()]
 
     def _mounted(self, holders: tuple[str, ...]) -> list[OwnerAction]:
-        """A holder without a key cannot write: its grants are worth nothing, and it opens anew. So
-        does everybody on a disk that is one VM's own, for the VM stands still while it moves.
+        """Revoke the grants of holders without a key: they cannot write and must reopen.
+
+        On a VM's private disk, revoke all grants, because the VM is paused while the disk moves.
         """
         self.is_mounted, self.phase = True, OwnerPhase.OWNED
         registered = {key[: KEY_BYTES - 1] for key in self._keys}
@@ -179,7 +187,7 @@ class VolumeOwner:
         ]
         return [*(owner_events.ForgetHolder(holder) for holder in gone), owner_events.SayTaken()]
 
-    # ---- to own it no more
+    # ---- releasing
 
     def _release(self, clear: bool) -> list[OwnerAction]:
         self._clear, self._stays = self._clear or clear, False
@@ -187,24 +195,26 @@ class VolumeOwner:
             case OwnerPhase.OWNED:
                 self.phase = OwnerPhase.QUIESCING
                 return [
-                    *self._drop_all("The volume moves to another owner."),
+                    *self._drop_all("The volume is moving to another owner."),
                     owner_events.Quiesce(),
                 ]
             case OwnerPhase.RESERVING | OwnerPhase.MOUNTING:
-                # What is under way may still write; after a preempted key it cannot.
+                # In-flight commands may still write until the key is preempted, so this is unclean.
                 return self._over(
                     owner_events.SayGiven(
-                        False, "It was to be released while it was being mounted."
+                        False, "The disk was released while it was being mounted."
                     )
                 )
             case _:
                 return []
 
     def _faulted(self, reason: str, is_refusal: bool) -> list[OwnerAction]:
-        """A mount writes: one that was cut short could go on when the next owner has begun."""
+        """End ownership. An interrupted mount is unclean, because its writes may still arrive."""
         match self.phase:
             case OwnerPhase.RESERVING:
-                return self._over(owner_events.SayTaken(reason or "The disk could not be taken."))
+                return self._over(
+                    owner_events.SayTaken(reason or "The disk could not be acquired.")
+                )
             case OwnerPhase.MOUNTING if is_refusal:
                 return self._over(
                     owner_events.SayTaken(reason or "The volume could not be mounted.")
@@ -225,14 +235,14 @@ class VolumeOwner:
         return out
 
     def _not_owned(self) -> str:
-        return f"This node does not own the volume under epoch {self.epoch}."
+        return f"This node does not own the volume at epoch {self.epoch}."
 
     # ---- clients
 
     def _of_clients(self, event: OwnerEvent) -> list[OwnerAction]:
         match event:
             case owner_events.ClientCame(incarnation) if self.phase is OwnerPhase.OWNED:
-                # Its agreements stand: this may be the same client over another network.
+                # Keep its state: this may be the same client on another network.
                 self.clients.setdefault(incarnation, Client())
             case owner_events.RedirectWanted(incarnation, generation, token):
                 return self._redirect_wanted(incarnation, generation, token)
@@ -255,7 +265,7 @@ class VolumeOwner:
                     owner_events.ForgetHolder(life) for life in sorted(_whole(lives) - {self.me})
                 ]
             case _:
-                pass  # the answer to what another phase had asked for
+                pass  # stale result from an earlier phase
         return []
 
     def _redirect_wanted(
@@ -276,21 +286,23 @@ class VolumeOwner:
         return [owner_events.Answer(token, reason)]
 
     def _lives_fenced(self, lives: Collection[FencedLife]) -> list[OwnerAction]:
-        """A redirected life has no key that could be taken: only its owner can stop it. One of
-        which only some generations go lives on. Its grants stand until its keys are gone: what they
-        cover is given to nobody before that.
+        """Disconnect fenced incarnations.
+
+        A redirected client has no key to preempt, so only the owner can stop it. An incarnation
+        that loses only some key generations stays connected. Grants remain until the keys are gone,
+        so that their blocks are not reused earlier.
         """
         out: list[OwnerAction] = []
         for life in sorted(_whole(lives) - {self.me}):
             self._fenced.add(life)
-            out += self._dropped(life, "It was fenced from the disk.")
+            out += self._dropped(life, "The node was fenced from the disk.")
         return out
 
     def _members_changed(self, members: frozenset[Incarnation]) -> list[OwnerAction]:
         self._members = members
         out: list[OwnerAction] = []
         for life in sorted(set(self.clients) - members):
-            out += self._dropped(life, "It is not in the view any more.")
+            out += self._dropped(life, "The node is no longer in the view.")
         return out
 
     def _dropped(self, life: Incarnation, reason: str) -> list[OwnerAction]:
@@ -302,10 +314,10 @@ class VolumeOwner:
             out.append(owner_events.Drop(life, reason))
         return out
 
-    # ---- whether a request is served
+    # ---- admission
 
     def comes_in(self, incarnation: Incarnation) -> Denied | None:
-        """Why this node is not let in; None if it is."""
+        """Return why this node may not attach, or None if it may."""
         if self.phase is not OwnerPhase.OWNED or not self.is_mounted:
             return Denied(NOT_OWNER, self._not_owned())
         if incarnation in self._fenced:
@@ -317,27 +329,27 @@ class VolumeOwner:
     def admits(
         self, incarnation: Incarnation, request: VolumeRequest, has_lease: bool
     ) -> Denied | None:
-        """Why a request of a client is not carried out; None if it is."""
+        """Return why a client's request is denied, or None if it may be served."""
         if (denied := self.comes_in(incarnation)) is not None:
             return denied
         client = self.clients.get(incarnation)
         if client is None:
-            return Denied(NOT_OWNER, f"{incarnation} has no connection to the volume.")
+            return Denied(NOT_OWNER, f"{incarnation} is not connected to the volume.")
         if not has_lease:
-            return Denied(NO_LEASE, "The owner has no lease at present; it serves nobody.")
+            return Denied(NO_LEASE, "The owner currently has no lease and cannot serve requests.")
         if isinstance(request, ReadFile | WriteFile) and not client.is_redirected:
-            return Denied(NOT_REDIRECTED, "Say Redirect first: direct I/O may be under way.")
+            return Denied(NOT_REDIRECTED, "Send Redirect first: direct I/O may still be in flight.")
         return None
 
 
 def _whole(lives: Collection[FencedLife]) -> set[Incarnation]:
-    """Those that come back under no key at all."""
+    """Return the incarnations that are fenced for all key generations."""
     return {life.incarnation for life in lives if life.generation == GENERATION_LAST}
 
 
 def keys_of_lives(
     cluster: ClusterId, lives: Collection[FencedLife], keys: Collection[RegistrationKey]
 ) -> list[RegistrationKey]:
-    """Those of `keys` that are to go with these lives: each up to its generation."""
+    """Return the `keys` that belong to these incarnations, each up to its fenced generation."""
     wanted = {key_of_life(cluster, life.incarnation): life.generation for life in lives}
     return [key for key in keys if key[-1] <= wanted.get(key[: KEY_BYTES - 1], -1)]

@@ -1,4 +1,4 @@
-"""What owning a disk is made of: what can happen to its owner, and what it wants done then."""
+"""Events and actions of the CSV owner state machine."""
 
 from dataclasses import dataclass
 
@@ -10,9 +10,10 @@ from protocol.names import Incarnation, VolumeName
 
 @dataclass(frozen=True, slots=True)
 class OwnOrdered:
-    """The coordinator gave the disk to this node, or said again with what volume. Empty: none.
+    """The coordinator assigned the disk to this node, or repeated the order.
 
-    `is_private`: nobody but this node uses the volume, as long as it owns the disk.
+    `volume` is empty if the disk has none. `is_private` means that only this node uses the volume
+    while it owns the disk.
     """
 
     volume: VolumeName
@@ -21,7 +22,7 @@ class OwnOrdered:
 
 @dataclass(frozen=True, slots=True)
 class ReservationSeen:
-    """Who holds the reservation, and under which keys anybody is registered."""
+    """The reservation's holder and all registered keys."""
 
     holder: RegistrationKey | None
     keys: tuple[RegistrationKey, ...]
@@ -29,22 +30,22 @@ class ReservationSeen:
 
 @dataclass(frozen=True, slots=True)
 class Reserved:
-    """The reservation is there, held by whoever it is that may."""
+    """The disk is now reserved by a legitimate holder."""
 
 
 @dataclass(frozen=True, slots=True)
 class Mounted:
-    """The volume is mounted under this epoch; `holders` have grants from before."""
+    """The volume is mounted at this epoch. `holders` have grants from earlier mounts."""
 
     holders: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Faulted:
-    """Something did not work; a mount that was there is dead.
+    """An operation failed, and any mount is now unusable.
 
-    Unless it `is_refusal`, of the disk's content, nobody knows what was written and what still will
-    be: whoever is to own the disk next needs the keys of this one gone.
+    `is_refusal` means that the disk's content was rejected. Otherwise writes may still be in
+    flight, and this node's keys must be removed before the next owner takes over.
     """
 
     reason: str
@@ -53,19 +54,19 @@ class Faulted:
 
 @dataclass(frozen=True, slots=True)
 class ReleaseOrdered:
-    """Give it up. `clear`: the disk leaves the cluster."""
+    """The coordinator ordered a release. `clear` means that the disk leaves the cluster."""
 
     clear: bool
 
 
 @dataclass(frozen=True, slots=True)
 class Quiesced:
-    """All requests that were admitted have ended, and what they wrote is on stable storage."""
+    """All admitted requests have ended, and their writes are on stable storage."""
 
 
 @dataclass(frozen=True, slots=True)
 class Unmounted:
-    """The mount is gone, cleanly."""
+    """The volume was unmounted cleanly."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,7 +76,7 @@ class ClientCame:
 
 @dataclass(frozen=True, slots=True)
 class RedirectWanted:
-    """`token` says which question it was."""
+    """A client requested redirected I/O. `token` identifies the request."""
 
     incarnation: Incarnation
     generation: int
@@ -90,7 +91,7 @@ class DirectWanted:
 
 @dataclass(frozen=True, slots=True)
 class KeysRemoved:
-    """No key of that life up to that generation is left, nor any command under it."""
+    """The incarnation's keys up to `generation` are gone, and their commands aborted."""
 
     incarnation: Incarnation
     generation: int
@@ -99,7 +100,7 @@ class KeysRemoved:
 
 @dataclass(frozen=True, slots=True)
 class KeysStayed:
-    """Its keys could not be removed: who asked may ask again."""
+    """The keys could not be removed. The client may retry."""
 
     incarnation: Incarnation
     token: int
@@ -108,21 +109,21 @@ class KeysStayed:
 
 @dataclass(frozen=True, slots=True)
 class LivesFenced:
-    """The coordinator wants these lives, up to these generations, off the disk."""
+    """The coordinator ordered these incarnations fenced, each up to its key generation."""
 
     lives: tuple[FencedLife, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class LivesGone:
-    """No key of these lives, up to these generations, is left on the disk."""
+    """The keys of these incarnations, each up to its generation, are gone from the disk."""
 
     lives: tuple[FencedLife, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class MembersChanged:
-    """This node lives by a view of these lives."""
+    """This node adopted a view with these members."""
 
     members: frozenset[Incarnation]
 
@@ -151,29 +152,29 @@ OwnerEvent = (
 
 @dataclass(frozen=True, slots=True)
 class LookAtReservation:
-    """Ends in ReservationSeen or Faulted."""
+    """Read the reservation and the keys. Results in `ReservationRead` or `Faulted`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Reserve:
-    """Write exclusive, registrants only. Ends in Reserved or Faulted."""
+    """Reserve as Write Exclusive, Registrants Only. Results in `Reserved` or `Faulted`."""
 
 
 @dataclass(frozen=True, slots=True)
 class TakeReservation:
-    """PREEMPT AND ABORT the key that holds it. Ends in Reserved or Faulted."""
+    """PREEMPT AND ABORT the holder's key. Results in `Reserved` or `Faulted`."""
 
     holder: RegistrationKey
 
 
 @dataclass(frozen=True, slots=True)
 class Mount:
-    """Replay the journal, write the epoch. Ends in Mounted or Faulted."""
+    """Replay the journal and write the epoch. Results in `Mounted` or `Faulted`."""
 
 
 @dataclass(frozen=True, slots=True)
 class RemoveKeys:
-    """PREEMPT AND ABORT each of them. Ends in KeysRemoved or KeysStayed."""
+    """PREEMPT AND ABORT a client's keys. Results in `KeysRemoved` or `KeyRemovalFailed`."""
 
     incarnation: Incarnation
     generation: int
@@ -182,26 +183,29 @@ class RemoveKeys:
 
 @dataclass(frozen=True, slots=True)
 class Quiesce:
-    """Admit nothing more, let end what was admitted, flush. Ends in Quiesced or Faulted."""
+    """Stop admitting requests, drain them and flush. Results in `Quiesced` or `Faulted`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Unmount:
-    """`clear`: remove all keys and the reservation, too. Ends in Unmounted or Faulted."""
+    """Unmount; `clear` also removes all keys and the reservation.
+
+    Results in `Unmounted` or `Faulted`.
+    """
 
     clear: bool
 
 
 @dataclass(frozen=True, slots=True)
 class ForgetHolder:
-    """Take back all grants of one who can write no more."""
+    """Revoke all grants of a holder that can no longer write."""
 
     holder: str
 
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """To the question of this token: done, or not and why."""
+    """Reply to the request `token`. An empty `reason` means success."""
 
     token: int
     reason: str = ""
@@ -209,7 +213,7 @@ class Answer:
 
 @dataclass(frozen=True, slots=True)
 class Drop:
-    """Hang up on this client."""
+    """Disconnect this client."""
 
     incarnation: Incarnation
     reason: str
@@ -217,14 +221,14 @@ class Drop:
 
 @dataclass(frozen=True, slots=True)
 class SayTaken:
-    """Without a reason it is owned, and served if it has a volume."""
+    """Report the result of acquiring. With an empty `reason`, the disk is owned and served."""
 
     reason: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class SayGiven:
-    """It is not owned any more; nothing is served from now on."""
+    """Report that the disk is no longer owned or served."""
 
     is_clean: bool
     reason: str = ""
@@ -248,7 +252,7 @@ OwnerAction = (
 
 @dataclass(frozen=True, slots=True)
 class Denied:
-    """Why a request of a client is not served. `code` is what travels with the sentence."""
+    """Why a client's request is denied. Both fields are sent to the client."""
 
     code: str
     reason: str

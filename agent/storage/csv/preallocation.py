@@ -1,33 +1,35 @@
-"""How much of a file a client has its owner prepare for first writes: more and more ahead of who
-writes one piece behind the other, and no more than is touched for anybody else.
+"""Preallocation: how much of a file the owner is asked to convert before a first write.
+
+The window grows exponentially ahead of a sequential writer. For other writers it covers only the
+MiBs that they touch.
 """
 
 from dataclasses import dataclass, field
 
 PIECE_BYTES = 1024 * 1024
-"""The owner prepares whole ones of these."""
+"""The unit in which the owner converts unwritten blocks."""
 
 AHEAD_BYTES_MAX = 16 * PIECE_BYTES
 
 
 @dataclass(slots=True)
 class Preparing:
-    """Of one open file."""
+    """The preallocation state of one open file."""
 
     asked: list[tuple[int, int]] = field(default_factory=list)
-    """What the owner was asked for and has not answered: from which byte of the file to which."""
+    """The (start, end) byte ranges of unanswered requests to the owner."""
 
     until: int = 0
-    """The byte of the file at which the newest question ended."""
+    """The file offset at which the newest request ended."""
 
     ahead_bytes: int = 0
 
     def covers(self, offset: int, length_bytes: int) -> bool:
-        """Whether a question under way is about all of this."""
+        """Return whether one pending request covers the whole range."""
         return any(low <= offset and offset + length_bytes <= high for low, high in self.asked)
 
     def ask(self, offset: int, length_bytes: int, size_bytes: int) -> tuple[int, int]:
-        """From which byte of the file to which; `answered` must follow, whatever comes of it."""
+        """Start a request and return its byte range. Call `finish` afterwards, even on failure."""
         low = offset // PIECE_BYTES * PIECE_BYTES
         high = -(-(offset + length_bytes) // PIECE_BYTES) * PIECE_BYTES
         if self.until and low == self.until:

@@ -1,4 +1,4 @@
-"""The footer of a fixed virtual hard disk: the last 512 bytes of its file, behind the data."""
+"""The footer of a fixed-size VHD: the last 512 bytes of the file, after the data."""
 
 import struct
 from dataclasses import dataclass
@@ -10,10 +10,10 @@ SECTOR_BYTES = 512
 COOKIE = b"conectix"
 FIXED = 2
 EPOCH_S = 946_684_800
-"""Time in a footer counts from the year 2000 on."""
+"""VHD timestamps count seconds from 2000-01-01 UTC."""
 
 SIZE_BYTES_MAX = 2040 << 30
-"""The field's own limit for a disk of this format."""
+"""Hyper-V's size limit for the VHD format."""
 
 _FOOTER = struct.Struct(">8sIIQI4sI4sQQHBBII16sB")
 _CHECKSUM_AT = 64
@@ -30,7 +30,7 @@ class VhdFooter:
 
 
 def geometry(size_bytes: int) -> tuple[int, int, int]:
-    """Cylinders, heads and sectors as the format prescribes; never more than the disk has."""
+    """Return cylinders, heads and sectors per the VHD specification, rounded down."""
     total = min(size_bytes // SECTOR_BYTES, 65535 * 16 * 255)
     if total >= 65535 * 16 * 63:
         sectors, heads = 255, 16
@@ -48,11 +48,11 @@ def geometry(size_bytes: int) -> tuple[int, int, int]:
 
 
 def footer(size_bytes: int, uuid: bytes, created_s: float) -> bytes:
-    """`size_bytes` is that of the disk in the file; the file itself is 512 bytes longer."""
+    """Build the footer for a disk of `size_bytes`. The file is 512 bytes longer than that."""
     if size_bytes <= 0 or size_bytes % SECTOR_BYTES or size_bytes > SIZE_BYTES_MAX:
         raise BadRange(
-            f"a virtual disk has whole sectors of {SECTOR_BYTES} bytes, from 1 up to"
-            f" {SIZE_BYTES_MAX} bytes in all, not {size_bytes}"
+            f"invalid virtual disk size {size_bytes}: expected a positive multiple of "
+            f"{SECTOR_BYTES} bytes, at most {SIZE_BYTES_MAX}"
         )
     content = bytearray(
         _FOOTER.pack(
@@ -78,20 +78,20 @@ def footer(size_bytes: int, uuid: bytes, created_s: float) -> bytes:
 
 
 def parse(content: bytes) -> VhdFooter:
-    """Raises `Damaged` for anything but a whole footer of a fixed disk."""
+    """Parse a footer. Raises `Damaged` unless it is an intact footer of a fixed-size VHD."""
     if len(content) != FOOTER_BYTES or not content.startswith(COOKIE):
-        raise Damaged("the file does not end with the footer of a virtual disk")
+        raise Damaged("the file does not end with a VHD footer")
     fields = _FOOTER.unpack_from(content)
     _, _, _, _, created, _, _, _, _, size_bytes, *shape, kind, checksum, uuid, _ = fields
     if checksum != _checksum(content):
-        raise Damaged("the footer of the virtual disk is broken: its checksum does not fit")
+        raise Damaged("the VHD footer is damaged: checksum mismatch")
     if kind != FIXED:
-        raise Damaged(f"the virtual disk is of kind {kind}, and only fixed ones (2) are known")
+        raise Damaged(f"the VHD has disk type {kind}; only fixed-size disks (type 2) are supported")
     cylinders, heads, sectors = shape
     return VhdFooter(size_bytes, uuid, created + EPOCH_S, cylinders, heads, sectors)
 
 
 def _checksum(content: bytes | bytearray) -> int:
-    """The complement of the sum of all bytes but the checksum's own."""
+    """Return the one's complement of the sum of all bytes outside the checksum field."""
     own = sum(content[_CHECKSUM_AT : _CHECKSUM_AT + 4])
     return ~(sum(content) - own) & 0xFFFFFFFF

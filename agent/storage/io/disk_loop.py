@@ -1,6 +1,4 @@
-"""The disk loop: an event loop in a thread of its own, so that the I/O of disks and the heartbeats
-of the node do not delay each other.
-"""
+"""The disk loop: a separate event loop thread, so that disk I/O and heartbeats do not interfere."""
 
 import asyncio
 import contextlib
@@ -18,8 +16,9 @@ END_WITHIN_S = 10.0
 
 
 async def whole(work: Coroutine[Any, Any, T]) -> T:
-    """Carry `work` out to its end, whatever becomes of who waits: one that is cancelled ends only
-    when nothing of it can reach a disk any more.
+    """Run `work` to completion even if the caller is cancelled.
+
+    The cancellation propagates only afterwards, when none of the I/O can still reach a disk.
     """
     task = asyncio.get_running_loop().create_task(work)
     try:
@@ -32,7 +31,7 @@ async def whole(work: Coroutine[Any, Any, T]) -> T:
 
 
 class DiskLoop:
-    """Begun by `start`; everything of the node's disks is made and used in it alone."""
+    """The thread and event loop on which all disk objects are created and used. Call `start`."""
 
     def __init__(self) -> None:
         self.loop: asyncio.AbstractEventLoop = uvloop.new_event_loop()
@@ -44,7 +43,7 @@ class DiskLoop:
         self._thread.start()
 
     def watch(self, broken: Callable[[Exception], None]) -> None:
-        """`broken` hears, in this thread, of the bugs that no caller waits for."""
+        """Set a callback, run on the disk thread, for unexpected exceptions that nobody awaits."""
         self._broken = broken
 
     def _failed(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
@@ -73,16 +72,16 @@ class DiskLoop:
             self.loop.close()
 
     def soon(self, call: Callable[[], object]) -> None:
-        """From any thread, in the order of the calls; nothing happens any more once it ended."""
+        """Schedule a call from any thread, in FIFO order. Does nothing once the loop is closed."""
         with contextlib.suppress(RuntimeError):
             self.loop.call_soon_threadsafe(call)
 
     async def run(self, work: Coroutine[Any, Any, T]) -> T:
-        """From another loop: carry `work` out on this one, and wait for what comes of it."""
+        """Run `work` on the disk loop from another loop, and return its result."""
         return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(work, self.loop))
 
     async def stop(self) -> None:
-        """Whoever uses it has ended before. May be repeated."""
+        """Stop the loop, after all its users have stopped. Idempotent."""
         if self._thread.is_alive():
             self.soon(self.loop.stop)
             await asyncio.to_thread(self._thread.join, END_WITHIN_S)

@@ -1,5 +1,5 @@
-"""All that a node does with disks: carries out what its core wants of them, on the disk loop, and
-says what happens. Decides nothing.
+"""The storage driver: executes the state machine's actions on the disk loop and feeds back
+events.
 """
 
 import asyncio
@@ -32,11 +32,11 @@ from protocol.names import ClusterId, Epoch, Incarnation, NetworkName, VolumeNam
 
 FINDINGS_MAX = 100
 SIZES_AGAIN_S = 2.0
-"""An owner tells how full its volumes are this often, if that has changed."""
+"""How often an owner checks its volumes' free space. It reports only changes."""
 
 
 class Shared:
-    """A volume as the coordinator placed it, and this node's use of it."""
+    """A shared volume's placement, and this node's client for it."""
 
     def __init__(self, reach: events.ReachVolume, use: VolumeUse) -> None:
         self.reach = reach
@@ -48,7 +48,7 @@ def no_path(why: str) -> str:
 
 
 class NodeDisks:
-    """Of one life of the node; the next has another. `feed` may be called from the disk loop."""
+    """The disks of one incarnation. `feed` may be called from the disk loop."""
 
     def __init__(
         self,
@@ -80,7 +80,7 @@ class NodeDisks:
         self._job(self._tell_sizes())
 
     async def end(self) -> None:
-        """Nothing of this life goes to any disk afterwards."""
+        """Stop all I/O. Afterwards this incarnation sends nothing to any disk."""
         self._feed = lambda _: None
         for shared in self._shared.values():
             await shared.use.end()
@@ -149,7 +149,7 @@ class NodeDisks:
                 self._job(self._read(disk, lun))
             wanted = self._keys.get(disk, NO_KEY)
             if wanted != NO_KEY:
-                lun.use(wanted)  # it may have been seen only now
+                lun.use(wanted)  # the disk may only just have been discovered
             self._see(disk)
         folders = self._folders
         seen = events.DisksSeen(
@@ -180,7 +180,7 @@ class NodeDisks:
         )
 
     def _see(self, disk: DiskId) -> None:
-        """Tell who uses or owns the disk how the way to it is."""
+        """Pass the state of the disk's paths to its client and its owner."""
         lun, key = self._luns.luns.get(disk), self._keys.get(disk, NO_KEY)
         lost = self._lost.get(disk, "")
         usable = lun is not None and lun.is_usable and key != NO_KEY and not lost
@@ -192,14 +192,14 @@ class NodeDisks:
             )
         ownership = self._owned_disks.get(disk)
         if ownership is not None and not usable:
-            # An owner that loses its path says so by itself, at once.
+            # An owner that loses its path gives up the disk at once.
             ownership.feed(owner_events.Faulted(reason))
 
     def _conflicted(self, disk: DiskId, key: RegistrationKey, reason: str) -> None:
         if key == NO_KEY or key != self._keys.get(disk):
-            return  # a key that was given up was to be preempted
-        self._lost[disk] = reason or "Its key was taken away."
-        # First, or an owner would only seem to have given up what it has lost.
+            return  # preemption of a key that was given up is expected
+        self._lost[disk] = reason or "The node's registration key was preempted."
+        # Feed this first, or the loss would be reported as a mere release by the owner.
         self._feed(events.DiskConflicted(disk, key, reason))
         self._see(disk)
 
@@ -210,7 +210,7 @@ class NodeDisks:
         self._see(disk)
 
     def _give_up(self, disk: DiskId, generation: int) -> None:
-        """The client goes redirected: the disk is let go, and the core makes the next key."""
+        """Give up the key because the client is redirecting. The core then issues the next key."""
         key = self._keys.get(disk, NO_KEY)
         if key != NO_KEY and key[-1] == generation:
             lun = self._luns.luns.get(disk)
@@ -218,7 +218,9 @@ class NodeDisks:
                 shared, why = self._shared.get(disk), "" if lun is None else lun.reason
                 if not why and shared is not None:
                     why = shared.use.client.disk.reason
-                ownership.feed(owner_events.Faulted(why or "A request of its own got no answer."))
+                ownership.feed(
+                    owner_events.Faulted(why or "One of the owner's own requests got no response.")
+                )
             self._keys[disk] = NO_KEY
             if lun is not None:
                 lun.let_go()
@@ -241,7 +243,7 @@ class NodeDisks:
         if ownership is not None:
             ownership.feed(owner_events.LivesFenced(lives))
             await ownership.left_behind()
-        lun, reason = self._luns.luns.get(disk), "This node sees no path to the disk."
+        lun, reason = self._luns.luns.get(disk), "This node has no path to the disk."
         if lun is not None:
             try:
                 reason = await remove_keys(lun, action.cluster, lives)
@@ -251,7 +253,7 @@ class NodeDisks:
             ownership.feed(owner_events.LivesGone(lives))
         self._feed(events.LivesRemoved(disk, lives, reason))
 
-    # ---- owning
+    # ---- ownership
 
     def owned(self, disk: DiskId) -> Ownership | None:
         return self._owned_disks.get(disk)
@@ -264,7 +266,9 @@ class NodeDisks:
             return
         lun, key = self._luns.luns.get(disk), self._keys.get(disk, NO_KEY)
         if lun is None or key == NO_KEY or not lun.is_usable:
-            self._feed(events.DiskTaken(disk, epoch, "No path to the disk is registered here."))
+            self._feed(
+                events.DiskTaken(disk, epoch, "This node has no registered path to the disk.")
+            )
             return
         owner = VolumeOwner(action.cluster, self.me, key, epoch, self._members)
         said = partial(self._said, disk, epoch)
@@ -287,7 +291,7 @@ class NodeDisks:
             self._show(disk, shared.use.client.access, shared.use.client.reason)
 
     async def _taken(self, ownership: Ownership, disk: DiskId, epoch: Epoch) -> None:
-        """Another node may have changed it since it was read: nobody decides by what it held."""
+        """Probe the disk again before reporting it acquired: another node may have changed it."""
         await self._read(disk, ownership.lun)
         if self._owned_disks.get(disk) is ownership:
             self._feed(events.DiskTaken(disk, epoch))
@@ -302,7 +306,7 @@ class NodeDisks:
             except VolumeError as error:
                 reason = error.message
             except DiskError as error:
-                # What it wrote may still be on its way: the next owner needs its keys gone.
+                # Writes may still be in flight, so the next owner needs these keys removed.
                 reason = error.message
                 ownership.feed(owner_events.Faulted(reason))
             await self._read(disk, ownership.lun)
@@ -313,7 +317,7 @@ class NodeDisks:
         service = None if ownership is None else ownership.service
         answer = partial(events.VolumeLookedOver, action.disk, action.epoch, action.check)
         if service is None:
-            self._feed(answer(0, (), "The volume is not mounted here."))
+            self._feed(answer(0, (), "The volume is not mounted on this node."))
             return
         report = check_mounted(service.mount.filesystem)
         findings = tuple(finding.sentence for finding in report.findings[:FINDINGS_MAX])
@@ -323,7 +327,7 @@ class NodeDisks:
         ownership, reason = self._owned_disks.get(action.disk), ""
         service = None if ownership is None else ownership.service
         if service is None or service.owner.epoch != action.epoch:
-            reason = "The volume is not mounted here."
+            reason = "The volume is not mounted on this node."
         else:
             try:
                 await service.remove_folder(f"/{action.vm}", action.vm, action.vm_epoch)
@@ -332,7 +336,7 @@ class NodeDisks:
         told = action.disk, action.epoch, action.vm, action.vm_epoch
         self._feed(events.FolderRemoved(*told, reason))
 
-    # ---- using
+    # ---- volume clients
 
     def use_of(self, volume: VolumeName) -> VolumeUse | None:
         for shared in self._shared.values():
@@ -398,6 +402,6 @@ class NodeDisks:
         owner = "" if reach.owner is None else reach.owner.node
         if access is VolumeAccess.MAINTENANCE:
             self._folders.hide(reach.volume)
-        elif reach.root:  # a VM's own disk is in no folder
+        elif reach.root:  # a VM's private disk has no folder
             self._folders.show(status, owner)
         self._feed(events.VolumeTurned(status))

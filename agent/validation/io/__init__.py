@@ -1,0 +1,4 @@
+"""The measurements of cluster validation.
+
+Start with `runner`, which dispatches to `inventory`, `connectivity` and `disk_tests`.
+"""

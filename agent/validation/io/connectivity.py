@@ -1,4 +1,4 @@
-"""Goes from each address of this node to each address of others, as validation asks for it."""
+"""Validation's connectivity test, from each of this node's addresses to each peer address."""
 
 import asyncio
 import socket
@@ -12,13 +12,15 @@ from protocol.names import NetworkName
 ECHOES = 10
 PAUSE_S = 0.02
 STRANGE_ECHOES = 2
-"""Between two networks, where there need not be a way."""
+"""Echoes sent between different networks, where no route is required."""
 
 
 @dataclass(frozen=True, slots=True)
 class Ways:
-    """From this node's own `addresses`. Who does not answer `within_s` is not reached: the field
-    allows an interface two seconds.
+    """Probes peers from this node's `addresses`.
+
+    A peer that does not respond within `timeout_s` is unreachable. Windows Server Failover
+    Clustering allows an interface two seconds.
     """
 
     addresses: Mapping[NetworkName, str]
@@ -26,7 +28,7 @@ class Ways:
     within_s: float = 2.0
 
     async def tried(self, peers: tuple[Peer, ...]) -> tuple[WayTried, ...]:
-        """All at once; it takes little more than `within_s`, whoever is silent."""
+        """Probe all paths concurrently, so that it takes little more than `timeout_s`."""
         tries = [
             self._try(network, peer, there)
             for peer in peers
@@ -55,7 +57,7 @@ class Ways:
         return await self.beats.echo(network, address, port, self.within_s)
 
     async def _shut(self, here: str, address: str, doors: Mapping[str, int]) -> tuple[str, ...]:
-        """Those of the TCP ports at `address` that do not open; 0 is none."""
+        """Describe each TCP port at `address` that cannot be connected to. Port 0 is skipped."""
         found = []
         for name, port in doors.items():
             if port and (why := await self._why_shut(here, address, port)):
@@ -70,7 +72,7 @@ class Ways:
                 async with asyncio.timeout(self.within_s):
                     await asyncio.get_running_loop().sock_connect(sock, (address, port))
             except TimeoutError:
-                return f"no answer within {self.within_s:g} s"
+                return f"no response within {self.within_s:g} s"
             except (OSError, ValueError, OverflowError) as error:
                 return getattr(error, "strerror", None) or str(error)
         return ""

@@ -1,8 +1,8 @@
-"""Carries out what validation tries on disks, over a session that nothing else uses.
+"""Runs validation's disk tests over a dedicated iSCSI session.
 
-Keys that a validation has registered do not outlast it: if nobody goes on with it they are removed.
-Before that every write has ended. One that was not answered is ended with its session: the target
-lets the same initiator in again only when nothing of the session before is under way.
+Keys that a validation registered are removed if it is abandoned, after all its writes have ended.
+An unanswered write ends with its session: the target admits the same initiator again only once the
+previous session has no commands in flight.
 """
 
 import asyncio
@@ -31,9 +31,9 @@ from protocol.names import NodeName
 PATIENCE = Patience(login_s=2.0, quiet_s=2.0, answer_s=2.0, command_s=5.0)
 WITHIN_S = 8.0
 IDLE_S = 20.0
-"""So long after the last deed its keys are removed, should the validation not go on."""
+"""A validation's keys are removed after it has been idle for this long."""
 
-UNSEEN = "No portal shows the disk."
+UNSEEN = "The disk is not visible through any portal."
 
 T = TypeVar("T")
 
@@ -45,7 +45,7 @@ class _Disk:
 
 
 class TrialDisks:
-    """One session to the first portal that answers; all disks behind it."""
+    """Tests the target's disks over one session to the first portal that responds."""
 
     def __init__(self, thread: DiskLoop, portals: Sequence[Portal], account: Account) -> None:
         self._thread = thread
@@ -67,7 +67,7 @@ class TrialDisks:
         return await self._thread.run(self._in_turn(lambda: self._carry_out(node, wanted)))
 
     def listing(self) -> Listing:
-        """The initiator, and the portals that it knows."""
+        """List the initiator and its portals."""
         portals = [
             (f"{one.host}:{one.port}", f"from {one.local_host or 'any address'}")
             for one in self._portals
@@ -139,16 +139,16 @@ class TrialDisks:
                 end = await found.lone.carry_out(talk, note)
         except (DiskError, TimeoutError) as error:
             if isinstance(error, TimeoutError) and self._connection is not None:
-                self._connection.abort("a deed of a validation took too long")
+                self._connection.abort("a validation disk operation timed out")
             return _failed(wanted, _sentence(error))
         figures = (boottime() - begun_s, took[False], took[True])
         return Tried(disk, deed, end.said, *figures, end.digest)
 
     async def _reached(self) -> str:
-        """Log in if need be; why that is not possible, or nothing."""
+        """Log in if necessary. Return the reason for a failure, or an empty string."""
         if self._connection is not None and self._connection.is_up:
             return ""
-        why = "No portal is known."
+        why = "No portal is configured."
         for portal in self._portals:
             try:
                 async with asyncio.timeout(WITHIN_S):
@@ -164,20 +164,20 @@ class TrialDisks:
         return why
 
     def _identity(self) -> Identity:
-        """Always the same for one node, so that it ends what another life has left open."""
+        """Return an identity that is constant per node, so that a login ends any stale session."""
         account = self._account
         isid = random_isid(xxhash.xxh64_digest(f"validation {account.initiator}".encode())[:5])
         return Identity(account.initiator, account.target, isid, account.credentials)
 
-    # ---- its end
+    # ---- cleanup
 
     def _left_alone(self, turns: int) -> None:
-        """Nothing may have come after these turns."""
+        """Start the cleanup, unless another request has run since."""
         if turns == self._turns:
             self._leaving = asyncio.get_running_loop().create_task(self.end(turns))
 
     async def end(self, turns: int | None = None) -> None:
-        """On the disk loop: no key of a validation is left by this node, as far as it can tell."""
+        """Unregister this node's validation keys (best effort) and log out, on the disk loop."""
         async with self._turn:
             connection = self._connection
             if connection is None or turns not in (None, self._turns):
@@ -191,7 +191,7 @@ class TrialDisks:
                         )
                     await connection.leave()
             self._entered.clear()
-            connection.abort("the validation is over")
+            connection.abort("the validation has ended")
 
 
 def _key(node: NodeName | None) -> int:
@@ -203,5 +203,5 @@ def _failed(wanted: Trial, reason: str) -> Tried:
 
 
 def _sentence(error: Exception) -> str:
-    said = error.message if isinstance(error, DiskError) else f"no answer within {WITHIN_S:g} s"
+    said = error.message if isinstance(error, DiskError) else f"no response within {WITHIN_S:g} s"
     return f"{said[:1].upper()}{said[1:]}."

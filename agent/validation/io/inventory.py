@@ -1,8 +1,7 @@
-"""What a validation lists of this machine, as the kernel tells it. Runs in a thread: it reads many
-small files.
+"""Validation's inventory of this machine. It reads many small kernel files, so run it in a thread.
 
-Of the environment only names are told, and of processes only what the kernel calls them: values and
-arguments may be secrets.
+Only the names of environment variables and processes are listed, because values and arguments may
+contain secrets.
 """
 
 import collections
@@ -30,7 +29,7 @@ _ADDRESS, _MASK, _MTU = 0x8915, 0x891B, 0x8921
 
 
 def listings(addresses: Mapping[NetworkName, str]) -> tuple[Listing, ...]:
-    """One for each topic; nothing that cannot be read ends it."""
+    """Return one listing per topic. Files that cannot be read are skipped."""
     found: dict[Topic, Rows] = {
         Topic.BIOS: _identity("bios_vendor", "bios_version", "bios_date"),
         Topic.ENVIRONMENT: [(name,) for name in sorted(os.environ)],
@@ -71,7 +70,7 @@ def _entries(folder: str) -> list[Path]:
 
 
 def _identity(*names: str) -> Rows:
-    return [(name, _read(f"/sys/class/dmi/id/{name}") or "not told") for name in names]
+    return [(name, _read(f"/sys/class/dmi/id/{name}") or "not reported") for name in names]
 
 
 def _adapters(kind: str, told: str) -> Rows:
@@ -80,14 +79,14 @@ def _adapters(kind: str, told: str) -> Rows:
 
 def _memory() -> Rows:
     known = _fields("/proc/meminfo", ":")
-    return [(name, known.get(name, "not told")) for name in ("MemTotal", "SwapTotal")]
+    return [(name, known.get(name, "not reported")) for name in ("MemTotal", "SwapTotal")]
 
 
 def _system() -> Rows:
     release = _fields("/etc/os-release", "=")
     return [
         ("system", release.get("PRETTY_NAME", platform.system())),
-        ("release", release.get("VERSION_ID", "not told")),
+        ("release", release.get("VERSION_ID", "not reported")),
         ("kernel", platform.release()),
     ]
 
@@ -98,7 +97,7 @@ def _machine() -> Rows:
         ("host", platform.node()),
         *_identity("sys_vendor", "product_name"),
         ("architecture", platform.machine()),
-        ("processor", processors.get("model name", "not told")),
+        ("processor", processors.get("model name", "not reported")),
         ("processors", str(os.cpu_count())),
     ]
 
@@ -114,7 +113,7 @@ def _devices() -> Rows:
 
 
 def _processes() -> Rows:
-    """Programs by name, with how many there are; the kernel's own threads have no arguments."""
+    """Count processes by name, without kernel threads (which have no command line)."""
     folders = (entry for entry in _entries("/proc") if entry.name.isdecimal())
     programs = (folder for folder in folders if _read(folder / "cmdline"))
     counted = collections.Counter(_read(folder / "comm") for folder in programs)
@@ -133,7 +132,7 @@ def _caseless(package: tuple[str, str]) -> str:
 
 
 def _drivers() -> Rows:
-    """Modules of the kernel. The last word is how they taint it: E is one that nobody signed."""
+    """List kernel modules. The last column has the taint flags; E means unsigned."""
     found: Rows = []
     for line in _read("/proc/modules").splitlines():
         words = line.split()
@@ -152,7 +151,7 @@ def _dumps() -> Rows:
 
 
 def _interfaces(addresses: Mapping[NetworkName, str]) -> Rows:
-    """In the order of the node's networks: network, address with its prefix, device, MTU."""
+    """List network, address with prefix, device and MTU for each of the node's networks."""
     devices = list(_devices_with_addresses())
     found: Rows = []
     for network, address in addresses.items():
@@ -169,7 +168,7 @@ def _devices_with_addresses() -> Iterator[tuple[str, IPv4Interface, int]]:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         for _, name in socket.if_nameindex():
             asked = struct.pack("16s24x", name.encode())
-            with contextlib.suppress(OSError):  # it has no address
+            with contextlib.suppress(OSError):  # the interface has no address
                 address, mask = (
                     IPv4Address(fcntl.ioctl(sock, what, asked)[20:24]) for what in (_ADDRESS, _MASK)
                 )

@@ -1,4 +1,4 @@
-"""Carries out what a validation wants measured, beside everything else."""
+"""Runs validation measurements in the background."""
 
 import asyncio
 from collections.abc import Callable, Mapping
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 
 class Measurer:
-    """`disks` is None on a node without a SAN."""
+    """Dispatches measurement requests. `disks` is None on a node without a SAN."""
 
     def __init__(
         self,
@@ -38,7 +38,7 @@ class Measurer:
         self._disks = disks
 
     async def take(self, action: TakeMeasure, feed: Callable[[Event], None]) -> None:
-        """Ends in Answered."""
+        """Run the measurement and feed its result to the core."""
         found: Found
         match action.order.task:
             case LookAround():
@@ -51,7 +51,7 @@ class Measurer:
 
     async def _look(self, action: TakeMeasure) -> Surroundings:
         from agent.validation.io import (
-            inventory,  # brings much that an agent does not need to start
+            inventory,  # imported lazily to keep agent startup fast
         )
 
         machine = await asyncio.to_thread(inventory.listings, self._addresses)

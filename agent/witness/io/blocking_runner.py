@@ -1,4 +1,4 @@
-"""The way to a witness that may hang: one operation at a time, each answered once."""
+"""Runs witness operations that may hang: one at a time, each with exactly one result."""
 
 import contextlib
 import threading
@@ -9,7 +9,7 @@ from protocol.names import Witness
 
 
 class OfWitness(Protocol):
-    """An order that names the witness that it goes to."""
+    """An operation that names its witness."""
 
     @property
     def witness(self) -> Witness: ...
@@ -20,10 +20,10 @@ Event = TypeVar("Event")
 
 
 class Door(Generic[Order, Event]):
-    """Carries orders out in threads, so that a share or a SAN that hangs delays nothing else.
+    """Runs operations in a thread, so that a hung share or SAN delays nothing else.
 
-    While one hangs every other one fails at once. Its thread is a daemon, since nobody can end it
-    and a program must not wait for it.
+    While one operation hangs, all others fail at once. The thread is a daemon, because it cannot be
+    cancelled and must not block the process from exiting.
     """
 
     def __init__(
@@ -36,8 +36,10 @@ class Door(Generic[Order, Event]):
         answer_max_s: float,
         name: str,
     ) -> None:
-        """`later` calls on the loop after some seconds; `soon` does from any thread. `carry_out`
-        runs in a thread called `name` and raises nothing.
+        """Set the callbacks.
+
+        `call_later` schedules a call on the loop after a delay, and `call_soon` schedules one from
+        any thread. `execute` runs in a thread named `name` and must not raise.
         """
         self._feed = feed
         self._later = later
@@ -50,9 +52,11 @@ class Door(Generic[Order, Event]):
         self._is_given_up = False
 
     def go(self, order: Order) -> None:
-        """Begin it; its answer is fed later, and never twice."""
+        """Start an operation. Its result is fed later, exactly once."""
         if self._under_way is not None:
-            hangs = f"witness {self._under_way.witness.path} has not answered yet"
+            hangs = (
+                f"witness {self._under_way.witness.path} has not responded to the previous request"
+            )
             self._soon(lambda: self._feed(self._failed(order, hangs)))
             return
         hand = threading.Thread(target=self._work, args=(order,), name=self._name, daemon=True)
@@ -61,23 +65,23 @@ class Door(Generic[Order, Event]):
         try:
             hand.start()
         except RuntimeError as error:
-            event = self._failed(order, f"no thread can be had ({error})")
+            event = self._failed(order, f"cannot start a thread ({error})")
             self._soon(lambda: self._answered(event))
 
     def _give_up(self, order: Order) -> None:
         if self._under_way is order and not self._is_given_up:
             self._is_given_up = True
             wait_s = self._answer_max_s
-            hangs = f"witness {order.witness.path} did not answer for {wait_s:g} s"
+            hangs = f"witness {order.witness.path} did not respond within {wait_s:g} s"
             self._feed(self._failed(order, hangs))
 
     def _work(self, order: Order) -> None:
         event = self._carry_out(order)
-        with contextlib.suppress(RuntimeError):  # the loop has ended, and nobody wants to know
+        with contextlib.suppress(RuntimeError):  # the loop has closed
             self._soon(lambda: self._answered(event))
 
     def _answered(self, event: Event) -> None:
-        """An answer that nobody waits for any more is not fed: it was told as a failure."""
+        """Feed the result, unless the operation has already been reported as timed out."""
         self._under_way = None
         if not self._is_given_up:
             self._feed(event)

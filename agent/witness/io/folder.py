@@ -1,9 +1,9 @@
-"""A witness in a folder that every node reaches: one file for each version, and no lock.
+"""A witness in a shared folder: lock-free, with one file per version.
 
-A lock would be the obvious way, and the wrong one: a frozen process keeps it, and a share that lost
-its client keeps it for as long as it likes. Here nobody waits for anybody. A version is written
-beside, made durable, and then given its name by `link`, which fails if the name exists. So of two
-who write the same version one does, and the other is told no.
+A lock would not work: a frozen process keeps it, and a share that has lost its client may keep it
+indefinitely. Instead, a version is written to a temporary file, synced, and given its name with
+`link`, which fails if the name exists. Of two writers of the same version, exactly one succeeds,
+and neither waits for the other.
 """
 
 import contextlib
@@ -26,28 +26,30 @@ FORMAT = 1
 RECORD_BYTES_MAX = 1024 * 1024
 
 KEPT = 16
-"""Versions that stay. Whoever looked longer ago than that, and writes now, finds the name of its
-version free; so a write counts only if no later version is there afterwards.
+"""The number of versions retained.
+
+A writer whose read is older than that finds its version's name free again, so a write counts only
+if no later version exists afterwards.
 """
 
 READ_TRIES = 5
-"""A version may be removed between the look for its name and the opening of its file."""
+"""A version may be removed between listing the folder and opening its file."""
 
 ANSWER_MAX_S = 4.0
-"""After this a look or a write counts as failed, whatever becomes of it."""
+"""After this, a read or write counts as failed, whatever its eventual outcome."""
 
 _NAME = re.compile(r"record-([0-9]{1,15})")
 _FRESH = re.compile(r"\.fresh-([0-9]{1,15})-[0-9a-f]{32}")
 
 
 class WitnessFolder:
-    """The port for one folder, which somebody has made for this cluster alone."""
+    """A `WitnessStore` in an existing folder that is dedicated to this cluster."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
 
     def read(self) -> tuple[int, WitnessRecord | None]:
-        """The newest version; a `ClusterError` says why there is none to be had."""
+        """Return the newest version and its record. Raises `ClusterError` on failure."""
         for _ in range(READ_TRIES):
             version = self._newest()
             if version == 0:
@@ -62,7 +64,7 @@ class WitnessFolder:
         raise NotReady(f"witness folder {self.path} changes faster than it can be read")
 
     def write_if(self, version: int, record: WitnessRecord) -> bool:
-        """As `WitnessPort` has it. After an error it may have been done."""
+        """Implement `WitnessStore.write_if`. After an error, the write may have happened."""
         if self._newest() != version:
             return False
         fresh = self.path / f".fresh-{version + 1}-{uuid.uuid4().hex}"
@@ -77,8 +79,8 @@ class WitnessFolder:
             self._sync()
         except OSError as error:
             raise self._off(error) from error
-        # Who was frozen before the link may have written a version of long ago; and who was slow
-        # after it has been followed by another, whose word counts.
+        # A writer that froze before the link may have written a long-removed version. One that was
+        # slow after the link has been superseded.
         if self._newest() != version + 1:
             return False
         self._clean(version + 1 - KEPT)
@@ -88,7 +90,9 @@ class WitnessFolder:
         try:
             os.link(fresh, self._named(version))
         except (FileExistsError, FileNotFoundError):
-            return False  # the name is taken; or so long ago was the look that `fresh` was removed
+            return (
+                False  # the name is taken, or the temporary file was so old that it was cleaned up
+            )
         return True
 
     def _newest(self) -> int:
@@ -119,7 +123,7 @@ class WitnessFolder:
             os.close(fd)
 
     def _clean(self, last: int) -> None:
-        """Remove versions up to `last`, and what writers left that died before their link."""
+        """Remove versions up to `last`, and temporary files of writers that crashed."""
         for version, name in (*self._files(_NAME), *self._files(_FRESH)):
             if version <= last:
                 with contextlib.suppress(OSError):  # the next writer tries again
@@ -129,25 +133,25 @@ class WitnessFolder:
         try:
             format_, crc, body = msgpack.unpackb(content)
             if format_ != FORMAT:
-                raise ValueError(f"its format is {format_}, and this agent knows {FORMAT}")
+                raise ValueError(f"it has format {format_}; this agent supports format {FORMAT}")
             if zlib.crc32(body) != crc:
-                raise ValueError("its bytes are not those that were written")
+                raise ValueError("checksum mismatch")
             return unpacked(msgpack.unpackb(body))
         except (ValueError, TypeError, ProtocolError, msgpack.UnpackException) as error:
             raise NotReady(
-                f"{self._named(version)} cannot be read ({error}); give the cluster another"
-                " witness, or an empty folder once no node runs"
+                f"{self._named(version)} cannot be read ({error}); give the cluster another "
+                "witness, or stop all nodes and provide an empty folder"
             ) from error
 
     def _off(self, error: OSError) -> PeerUnreachable:
         return PeerUnreachable(
-            f"witness folder {self.path} cannot be used ({error.strerror}); it must be there, and"
-            " every node must be able to write to it and to link files in it"
+            f"witness folder {self.path} cannot be used ({error.strerror}); it must exist, and "
+            "every node must be able to write to it and create hard links in it"
         )
 
 
 class WitnessDoor(Door[ReadWitness | WriteWitness, WitnessEvent]):
-    """Goes to the witness's record."""
+    """Runs reads and writes of the witness record in a thread."""
 
     def __init__(
         self,
@@ -174,6 +178,6 @@ def _carried_out(action: ReadWitness | WriteWitness, port: WitnessPort) -> Witne
                 return WitnessRead(*port.read(), action.begun_at)
             case WriteWitness(_, version, record):
                 return WitnessWritten(version, port.write_if(version, record), action.begun_at)
-    except Exception as error:  # whatever it was, nothing counts; and who waits must hear of it
+    except Exception as error:  # report any error as a failure: the caller waits for a result
         said = str(error) if isinstance(error, ClusterError) else repr(error)
         return WitnessFailed(said, action.begun_at)

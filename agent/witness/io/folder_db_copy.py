@@ -1,8 +1,8 @@
-"""Copies of the cluster database in the folder of a disk witness, and the way to them.
+"""Cluster database copies in a folder that serves as a disk witness.
 
-Each is a file of its own, named by the leader's term and the store's revision, and there wholly or
-not at all: it is written beside, made durable, and renamed. Nothing is ever overwritten, so a
-writer that was frozen leaves at most an older file, which the next one removes.
+Each copy is a file named after the leader's term and the store's revision. It is created
+atomically: written to a temporary file, synced and renamed. Nothing is overwritten, so a writer
+that was frozen leaves at most an older file, which the next writer removes.
 """
 
 import contextlib
@@ -25,17 +25,17 @@ from protocol.errors import ClusterError, NotReady, PeerUnreachable, ProtocolErr
 FORMAT = 1
 FILE_BYTES_MAX = CONTENT_BYTES_MAX + 64 * 1024
 ANSWER_MAX_S = 10.0
-"""After this a copy counts as neither kept nor read, whatever becomes of it."""
+"""After this, a store or fetch counts as failed, whatever its eventual outcome."""
 
 _NAME = re.compile(r"copy-([0-9]{1,16})-([0-9]{1,19})")
 _FRESH = re.compile(r"\.fresh-copy-([0-9]{1,16})-([0-9]{1,19})-[0-9a-f]{32}")
 
 Key = tuple[int, int]
-"""Term and revision: the order of copies."""
+"""Term and revision, by which copies are ordered."""
 
 
 class CopyFolder:
-    """The port for one folder, that of the witness's records."""
+    """A `CopyStore` in the folder that holds the witness records."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -67,7 +67,7 @@ class CopyFolder:
             with path.open("rb") as file:
                 return self._unpacked(path, file.read(FILE_BYTES_MAX + 1))
         except FileNotFoundError as error:
-            raise NotReady(f"{path} has just been followed by a newer copy: ask again") from error
+            raise NotReady(f"{path} was just replaced by a newer copy: try again") from error
         except OSError as error:
             raise self._off(error) from error
 
@@ -93,7 +93,7 @@ class CopyFolder:
             os.close(fd)
 
     def _clean(self) -> None:
-        """Remove what is older than the newest, and what writers left that died in the middle."""
+        """Remove copies older than the newest, and temporary files of writers that crashed."""
         copies = self._files(_NAME)
         newest = max(copies)[0] if copies else (0, 0)
         for key, name in (*copies, *self._files(_FRESH)):
@@ -105,27 +105,25 @@ class CopyFolder:
         try:
             format_, crc, body = msgpack.unpackb(content)
             if format_ != FORMAT:
-                raise ValueError(f"its format is {format_}, and this agent knows {FORMAT}")
+                raise ValueError(f"it has format {format_}; this agent supports format {FORMAT}")
             if zlib.crc32(body) != crc:
-                raise ValueError("its bytes are not those that were written")
+                raise ValueError("checksum mismatch")
             name, rows = msgpack.unpackb(body)
             if type(rows) is not bytes or len(rows) > CONTENT_BYTES_MAX:
-                raise ValueError("its content is not one of bytes")
+                raise ValueError("its content is not a valid byte string")
             return DatabaseCopy(unpacked(name), rows)
         except (ValueError, TypeError, ProtocolError, msgpack.UnpackException) as error:
             raise NotReady(f"{path} cannot be read ({error})") from error
 
     def _off(self, error: OSError) -> PeerUnreachable:
         return PeerUnreachable(
-            f"witness folder {self.path} takes or gives no copy ({error.strerror}); it must be"
-            " there with room in it, and every node must be able to write to it"
+            f"cannot store or read a database copy in witness folder {self.path} "
+            f"({error.strerror}); it must exist, have free space and be writable by every node"
         )
 
 
 class CopyDoor(Door[StoreCopy | FetchCopy, CopyEvent]):
-    """Goes to the copies beside the loop, and beside the witness's record: a copy is long, and the
-    record's renewal must not wait for it.
-    """
+    """Stores and fetches copies in a separate thread, so that they do not delay renewals."""
 
     def __init__(
         self,
@@ -153,6 +151,6 @@ def _carried_out(order: StoreCopy | FetchCopy, port: CopyPort) -> CopyEvent:
                 return CopyStored(order)
             case FetchCopy():
                 return CopyFetched(order, port.newest())
-    except Exception as error:  # whatever it was, who waits must hear of it
+    except Exception as error:  # report any error as a failure: the caller waits for a result
         said = str(error) if isinstance(error, ClusterError) else repr(error)
         return CopyFailed(order, said)

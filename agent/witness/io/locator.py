@@ -1,4 +1,4 @@
-"""Where a witness lies: in a folder, or on a disk of the SAN; and the ports to either."""
+"""Resolution of a witness path to its storage: a folder or a disk on the SAN."""
 
 from pathlib import Path
 from typing import Protocol
@@ -12,17 +12,20 @@ from protocol.errors import NotReady
 
 
 class DiskPort(WitnessPort, CopyPort, Protocol):
-    """A disk has both."""
+    """A witness disk, which stores both the record and the database copies."""
 
 
 class Disks(Protocol):
-    """The node's way to the SAN."""
+    """The node's access to witness disks on the SAN."""
 
     def at(self, disk: DiskId) -> DiskPort: ...
 
 
 class WitnessPlaces:
-    """Called in threads. Without a SAN there are only folders."""
+    """Returns the store for a witness path. Called from threads.
+
+    `disks` is None on a node without a SAN, which can use only folders.
+    """
 
     def __init__(self, disks: Disks | None) -> None:
         self._disks = disks
@@ -38,7 +41,7 @@ class WitnessPlaces:
     def _disk(self, disk: DiskId) -> DiskPort:
         if self._disks is None:
             raise NotReady(
-                f"the witness lies on disk {disk}, and this node has no way to a SAN: start its"
-                " agent with --portal"
+                f"the witness is on disk {disk}, but this node has no access to a SAN: start its "
+                "agent with --portal"
             )
         return self._disks.at(disk)

@@ -1,7 +1,7 @@
-"""Disk witnesses on LUNs of the SAN: for each a session of its own, which needs no cluster.
+"""Disk witnesses on SAN LUNs, each over a dedicated session that works without a cluster.
 
-The session has one nexus for each node and disk, whatever the portal: so who logs in anew ends
-what was under way before, at the target, and the node keeps what it holds.
+The session uses one nexus per node and disk, whichever portal it goes through. A new login
+therefore ends the previous session's commands at the target, and the node keeps its reservation.
 """
 
 import asyncio
@@ -31,7 +31,7 @@ from protocol.names import Incarnation
 PATIENCE = Patience(login_s=1.0, quiet_s=1.0, answer_s=1.0, command_s=3.0)
 CONNECT_S = 1.0
 RECORD_S = 3.5
-"""For a look or a write: less than the agent waits for one, so that its thread comes back."""
+"""Timeout of a read or write. It is shorter than the agent's, so that the thread is freed first."""
 
 COPY_S = 9.0
 LEAVE_S = 1.0
@@ -39,8 +39,9 @@ T = TypeVar("T")
 
 
 class WitnessLun:
-    """One life's way to the witness on one disk: the port of its records, and of its copies. Its
-    methods are called in threads, and end in time.
+    """One incarnation's access to a witness disk, as both `WitnessStore` and `CopyStore`.
+
+    The store methods are called from threads, and block for a bounded time.
     """
 
     def __init__(
@@ -66,7 +67,7 @@ class WitnessLun:
         self._copies = asyncio.Lock()
         self._is_over = False
 
-    # ---- the ports
+    # ---- store methods
 
     def read(self) -> tuple[int, WitnessRecord | None]:
         return self._wait(self._talk(self._records, lambda r: r.read()), RECORD_S)
@@ -88,7 +89,7 @@ class WitnessLun:
             )
         except RuntimeError:
             work.close()
-            raise NotReady("this node is ending") from None
+            raise NotReady("this node is shutting down") from None
         try:
             return waiter.result(within_s + 0.2)
         except NotInTime:
@@ -98,26 +99,30 @@ class WitnessLun:
     # ---- on the disk loop
 
     async def _in_time(self, work: Coroutine[Any, Any, T], within_s: float) -> T:
-        """Whatever does not end well ends the session, so that nothing of it is done later: the
-        next login waits at the target for the end of what was sent.
+        """Run `work` with a timeout, and abort the session if it times out or is cancelled.
+
+        None of its commands can then take effect later, because the target makes the next login
+        wait for them to end.
         """
         try:
             async with asyncio.timeout(within_s):
                 return await work
         except TimeoutError:
-            self._cut("the disk witness did not answer in time")
+            self._cut("the disk witness timed out")
             raise self._hangs(within_s) from None
         except (SessionBroken, LoginRefused) as error:
             self._cut(error.message)
             raise PeerUnreachable(
-                f"the disk witness {self.disk} is not reached: {error.message}"
+                f"the disk witness {self.disk} is unreachable: {error.message}"
             ) from error
         except asyncio.CancelledError:
-            self._cut("nobody waits for the disk witness any more")
+            self._cut("the disk witness operation was cancelled")
             raise
 
     def _hangs(self, within_s: float) -> PeerUnreachable:
-        return PeerUnreachable(f"the disk witness {self.disk} did not answer for {within_s:g} s")
+        return PeerUnreachable(
+            f"the disk witness {self.disk} did not respond within {within_s:g} s"
+        )
 
     async def _talk(self, turn: asyncio.Lock, begin: Callable[[WitnessRegister], Talk[T]]) -> T:
         async with turn:
@@ -129,7 +134,7 @@ class WitnessLun:
     async def _reached(self) -> LoneDisk:
         async with self._logging_in:
             if self._is_over:
-                raise NotReady("this life of the node is over")
+                raise NotReady("this incarnation of the node has ended")
             session = self._session
             if session is None or not session.connection.is_up:
                 session = self._session = await self._login()
@@ -149,15 +154,16 @@ class WitnessLun:
             try:
                 found = await self._found(connection)
             except BaseException:
-                connection.abort("the witness was not found over this session")
+                connection.abort("the witness disk was not found on this session")
                 raise
             self._first = number
             return found
-        raise why or SessionBroken("no portal is known")
+        raise why or SessionBroken("no portal is configured")
 
     def _identity(self) -> Identity:
-        """Always the same for one node and disk, so that each life ends the sessions of the one
-        before, and has its registration.
+        """Return a login identity that is constant for this node and disk.
+
+        Each incarnation thereby replaces its predecessor's session and inherits its registration.
         """
         account = self._account
         words = f"witness {account.initiator} {self.disk}".encode()
@@ -165,7 +171,7 @@ class WitnessLun:
         return Identity(account.initiator, account.target, isid, account.credentials)
 
     async def _found(self, connection: Connection) -> LoneDisk:
-        """The disk by its id. What it has to tell a new session is heard here."""
+        """Find the disk by its id. This also clears the new session's unit attentions."""
         async with contextlib.aclosing(disks_behind(connection)) as found:
             async for disk, unit in found:
                 if unit.naa != self.disk:
@@ -173,31 +179,31 @@ class WitnessLun:
                 size_bytes = unit.capacity.blocks * unit.capacity.block_bytes
                 if size_bytes < WITNESS_BYTES_MIN:
                     raise NotReady(
-                        f"disk {self.disk} has {size_bytes} bytes, and a witness needs"
-                        f" {WITNESS_BYTES_MIN}: take a larger LUN"
+                        f"disk {self.disk} has {size_bytes} bytes, but a witness needs "
+                        f"{WITNESS_BYTES_MIN}: use a larger LUN"
                     )
                 return disk
-        raise NotReady(f"the SAN shows this node no disk {self.disk}, where the witness is to lie")
+        raise NotReady(f"the SAN does not present the witness disk {self.disk} to this node")
 
     def _cut(self, reason: str) -> None:
         session, self._session = self._session, None
         if session is not None:
             session.connection.abort(reason)
-        self._first += 1  # another portal may answer
+        self._first += 1  # try another portal next
 
     async def end(self) -> None:
-        """Nothing of it goes to the disk afterwards."""
+        """Log out. Nothing is sent to the disk afterwards."""
         self._is_over = True
         session, self._session = self._session, None
         if session is not None:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(LEAVE_S):
                     await session.connection.leave()
-            session.connection.abort("the life of the node is over")
+            session.connection.abort("this incarnation of the node has ended")
 
 
 class WitnessDisks:
-    """Makes the ways to witnesses for the node's present life."""
+    """Creates a `WitnessLun` per disk for the node's current incarnation."""
 
     def __init__(self, thread: DiskLoop, portals: Sequence[Portal], account: Account) -> None:
         self._thread = thread
@@ -210,14 +216,14 @@ class WitnessDisks:
         self._me = me
 
     def at(self, disk: DiskId) -> WitnessLun:
-        """Called in threads; two of them may ask for one disk at once."""
+        """Return the disk's `WitnessLun`. Safe to call from several threads at once."""
         if self._me is None:
-            raise NotReady("this node has no life that could use a disk witness")
+            raise NotReady("this node has no running incarnation that could use a disk witness")
         new = WitnessLun(self._me, disk, self._thread, self._portals, self._account)
         return self._luns.setdefault(disk, new)
 
     async def end(self) -> None:
-        """On the disk loop: this life uses no witness any more."""
+        """Close all witness sessions of this incarnation. Call it on the disk loop."""
         self._me = None
         luns, self._luns = self._luns, {}
         for lun in luns.values():

@@ -1,8 +1,7 @@
-"""Carries out what this node's client of one volume wants, and moves the bytes of its files.
+"""The driver of the CSV client: executes its actions and performs file I/O.
 
-For each piece of I/O the client is asked how it goes at this moment; after a failure, and after
-each wait, it is asked again. So whoever reads or writes sees a delay, and an error only when there
-will be no other answer.
+Each I/O asks the state machine for its route, and asks again after every failure or wait. Callers
+therefore see transient failures as delays and get an error only when it is permanent.
 """
 
 import asyncio
@@ -34,11 +33,11 @@ from protocol.messages import VolumeAnswer, VolumeRequest
 from protocol.names import Epoch, Incarnation, VmName
 
 PASSING = {NOT_OWNER, NO_LEASE, NOT_REDIRECTED, FENCED}
-"""Refusals that say nothing of the request: the owner is another, or must be asked otherwise."""
+"""Denials that are not about the request itself: the owner changed, or the client must reattach."""
 
 
 class VolumeUse:
-    """One volume, as this node uses it. Everything happens on the disk loop."""
+    """This node's access to one volume. Use it only on the disk loop."""
 
     def __init__(
         self,
@@ -63,10 +62,10 @@ class VolumeUse:
         self._preparing: dict[int, Preparing] = {}
         self._jobs: set[asyncio.Task[None]] = set()
 
-    # ---- the door
+    # ---- entry point
 
     def feed(self, event: ClientEvent) -> None:
-        """One event after the other, also where carrying out one brings the next."""
+        """Handle an event. One that arises while another is being handled is queued."""
         self._inbox.append(event)
         if len(self._inbox) > 1:
             return
@@ -125,25 +124,25 @@ class VolumeUse:
         job.add_done_callback(self._jobs.discard)
 
     async def end(self) -> None:
-        """The node needs the volume no more; what waits ends with `PathLost`."""
+        """Stop using the volume. Waiting I/O fails with `PathLost`."""
         jobs = {*self._jobs, *([self._linking] if self._linking else [])}
         self._hang_up()
         for job in jobs:
             job.cancel()
         for waiter in self._waiters:
             if not waiter.done():
-                waiter.set_exception(PathLost("This node does not use the volume any more."))
+                waiter.set_exception(PathLost("This node no longer uses the volume."))
         if jobs:
             await asyncio.wait(jobs)
 
-    # ---- what the client wants of the owner
+    # ---- requests to the owner
 
     async def _drain(self, turn: int) -> None:
         await self._under_way.drained(turn)
         self.feed(client_events.Drained(turn))
 
     async def _agree(self, agreed: ClientEvent, make: Callable[[int], VolumeRequest]) -> None:
-        """As often as it takes, while this connection to the owner is the one that counts."""
+        """Request an I/O mode, retrying for as long as this link to the owner is current."""
         link = self._link
         while link is not None and link is self._link:
             with contextlib.suppress(PeerUnreachable, TimeoutError):
@@ -154,7 +153,7 @@ class VolumeUse:
                 return
 
     async def _find(self, handle: int, epoch: Epoch, make: Callable[[int], VolumeRequest]) -> None:
-        """Open the file, or look where it lies by now."""
+        """Open a file, or fetch its current extents."""
         link = self._link
         while link is not None and link is self._link and self.client.is_reached:
             try:
@@ -171,38 +170,38 @@ class VolumeUse:
     async def _found(
         self, link: OwnerLink, handle: int, epoch: Epoch, opened: VolumeAnswer
     ) -> None:
-        assert isinstance(opened, messages.FileOpened), "the owner answers with what it opened"
+        assert isinstance(opened, messages.FileOpened), "expected a FileOpened reply"
         extents = await self._extents(link, opened)
         while total_blocks(extents) != blocks_for(opened.size_bytes):
-            # It was converted between two answers: what they say does not fit together.
+            # The file was converted between two pages of extents, so they are inconsistent.
             opened = await self._ask(
                 link, messages.LookAtFile(next(self._numbers), opened.grant, 0)
             )
-            assert isinstance(opened, messages.FileOpened), "the owner answers with what it opened"
+            assert isinstance(opened, messages.FileOpened), "expected a FileOpened reply"
             extents = await self._extents(link, opened)
         self.feed(client_events.FileFound(handle, epoch, opened.grant, opened.size_bytes, extents))
 
     async def _extents(self, link: OwnerLink, opened: messages.FileOpened) -> tuple[Extent, ...]:
-        """All of them, answer by answer."""
+        """Fetch all extents, page by page."""
         extents, more = extents_of(opened), opened
         while more.extents and len(extents) < more.extents_total:
             look = messages.LookAtFile(next(self._numbers), opened.grant, len(extents))
             answer = await self._ask(link, look)
-            assert isinstance(answer, messages.FileOpened), "the owner answers with what it opened"
+            assert isinstance(answer, messages.FileOpened), "expected a FileOpened reply"
             more = answer
             extents += extents_of(more)
         return extents
 
     async def _return(self, grant: int) -> None:
         if self._link is not None:
-            # One that was fenced, or is lost with its owner, is gone as well.
+            # Ignore failures: a grant that was fenced or lost with its owner is gone too.
             with contextlib.suppress(ClusterError, TimeoutError):
                 await self._ask(self._link, messages.CloseFile(next(self._numbers), grant))
 
     async def ask(self, make: Callable[[int], VolumeRequest]) -> VolumeAnswer:
-        """A question about names: waits for an owner; `VolumeError` is its no.
+        """Send a metadata request, waiting for an owner. Raises `VolumeError` if refused.
 
-        After a lost answer it is asked again, so it may have been done before.
+        The request is resent after a lost reply, so it may be executed twice.
         """
         while True:
             link = self._link
@@ -224,7 +223,7 @@ class VolumeUse:
         try:
             answer = await link.ask(request, data, target)
         except PeerUnreachable:
-            await asyncio.sleep(0)  # whoever asks again at once lets the link find that out
+            await asyncio.sleep(0)  # let the link notice the failure before the caller retries
             raise
         if not isinstance(answer, messages.Failed):
             return answer
@@ -238,7 +237,7 @@ class VolumeUse:
     # ---- files
 
     async def open(self, path: str, writable: bool, vm: VmName, epoch: Epoch) -> int:
-        """Waits for an owner. What it refuses is raised."""
+        """Open a file and return its handle, waiting for an owner. A refusal is raised."""
         handle = next(self._handles)
         self.feed(client_events.FileWanted(handle, path, writable, vm, epoch))
         try:
@@ -296,7 +295,7 @@ class VolumeUse:
                     await self._otherwise(way)
 
     async def flush(self, handle: int) -> None:
-        """The disk's cache is one for all who write to it, so any way will do."""
+        """Flush the disk's cache. All writers share it, so either route will do."""
         while True:
             way = self.client.way(handle, 0, 0, writes=False)
             match way:
@@ -322,7 +321,7 @@ class VolumeUse:
         await waiter
 
     async def _straight(self, turn: int, work: Callable[[Lun], Coroutine[Any, Any, None]]) -> bool:
-        """Whether it was done; if not, it goes another way."""
+        """Do direct I/O. Return False if it must be routed again."""
         with self._under_way.counted(turn):
             try:
                 return await whole(self._begun(turn, work))
@@ -330,17 +329,17 @@ class VolumeUse:
                 self.feed(client_events.IoFailed(turn, error.message))
                 return False
             except Conflict as error:
-                # Of a key that was given up meanwhile it says nothing.
+                # A conflict on a key that has since been given up means nothing.
                 if turn == self.client.turn:
                     self.feed(client_events.KeyRefused(turn, error.message))
                 return False
 
     async def _begun(self, turn: int, work: Callable[[Lun], Coroutine[Any, Any, None]]) -> bool:
         if turn != self.client.turn:
-            return False  # nothing went anywhere: the way is another one already
+            return False  # the mode has changed; nothing was sent
         lun = self._lun()
         if lun is None:
-            raise PathLost("The disk is not seen on any path.")
+            raise PathLost("The disk is not visible on any path.")
         await work(lun)
         return True
 
@@ -376,4 +375,4 @@ class VolumeUse:
             preparing.answered((low, high))
             self._do(
                 client_events.Wake()
-            )  # who waits for this answer asks by itself if there was none
+            )  # writers waiting for this conversion send their own request if it failed

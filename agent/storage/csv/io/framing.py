@@ -1,7 +1,7 @@
-"""Frames of messages with file data behind them, over one TCP connection on the disk loop.
+"""Framing of the CSV protocol: messages followed by file data, over TCP on the disk loop.
 
-File data is not copied on its way: the kernel puts it where it belongs (a guest's buffer, or one
-that goes to the disk next), but for what came in the same segment as the frame before it.
+File data is received directly into its destination, a guest's buffer or one bound for the disk.
+Only bytes that arrive together with the preceding frame are copied.
 """
 
 import asyncio
@@ -18,13 +18,16 @@ from protocol.messages.volumes import PAYLOAD_BYTES_MAX
 
 HEAD_BYTES = 64 * 1024
 UNSENT_BYTES_MAX = 4 * 1024 * 1024
-"""More than this unread by the peer makes senders wait. The kernel holds as much: a request and its
-file data go there in one call, and the peer need not be woken again and again meanwhile.
+"""Senders wait when this much is unsent.
+
+The socket buffers have the same size, so a request and its data fit in one system call and the peer
+is not woken repeatedly.
 """
 
 SILENCE_S = 3
-"""So long the kernel lets sent bytes, or an idle connection's probes, go unanswered: a network that
-swallows everything is left for the next one.
+"""How long sent data or keepalive probes may go unacknowledged.
+
+After that, the connection fails over from a network that silently drops packets to the next one.
 """
 
 PATIENCE = (
@@ -39,12 +42,16 @@ Buffers = Sequence[bytes | memoryview]
 
 
 def room_of(length: int) -> memoryview:
-    """For file data that will fill it wholly before anybody looks; it holds anything until then."""
+    """Allocate an uninitialised buffer. The caller must fill all of it before it is read."""
     return np.empty(length, np.uint8).data
 
 
 class Wire(asyncio.BufferedProtocol):
-    """One end. `on_message` gets each message with its file data; `place` says where data goes."""
+    """One end of a connection.
+
+    `on_message` receives each message with its file data. `payload_buffer` returns the buffer into
+    which that data is received.
+    """
 
     def __init__(
         self,
@@ -67,7 +74,7 @@ class Wire(asyncio.BufferedProtocol):
         self._room.set()
         self._fault = ""
 
-    # ---- what asyncio calls
+    # ---- asyncio callbacks
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
@@ -84,7 +91,7 @@ class Wire(asyncio.BufferedProtocol):
     def connection_lost(self, exc: Exception | None) -> None:
         self._transport = None
         self._room.set()
-        self._on_lost(self._fault or (str(exc) if exc else "it closed the connection"))
+        self._on_lost(self._fault or (str(exc) if exc else "the peer closed the connection"))
 
     def pause_writing(self) -> None:
         self._room.clear()
@@ -114,13 +121,13 @@ class Wire(asyncio.BufferedProtocol):
         except ProtocolError as error:
             self.abort(str(error))
 
-    # ---- cutting
+    # ---- parsing
 
     def _cut(self) -> None:
         while self._carrier is None and self._end - self._start >= LENGTH.size:
             (size,) = LENGTH.unpack_from(self._head, self._start)
             if size > FRAME_BYTES_MAX:
-                raise FrameTooBig(f"a frame of {size} bytes; at most {FRAME_BYTES_MAX} are allowed")
+                raise FrameTooBig(f"the frame has {size} bytes; the limit is {FRAME_BYTES_MAX}")
             behind = self._start + LENGTH.size + size
             if behind > self._end:
                 self._make_room(LENGTH.size + size)
@@ -128,7 +135,7 @@ class Wire(asyncio.BufferedProtocol):
             message = decode(bytes(self._view[self._start + LENGTH.size : behind]))
             self._start = behind
             if not isinstance(message, VolumeMessage):
-                raise UnknownMessage(f"{type(message).__name__} is not for a volume")
+                raise UnknownMessage(f"{type(message).__name__} is not a volume message")
             if isinstance(message, FileRead | WriteFile):
                 self._expect(message)
             else:
@@ -137,10 +144,13 @@ class Wire(asyncio.BufferedProtocol):
     def _expect(self, message: FileRead | WriteFile) -> None:
         if not 0 < message.payload_bytes <= PAYLOAD_BYTES_MAX:
             raise FrameTooBig(
-                f"{message.payload_bytes} bytes of file data; 1 to {PAYLOAD_BYTES_MAX} are allowed"
+                f"invalid file data length {message.payload_bytes}: expected 1 to "
+                f"{PAYLOAD_BYTES_MAX} bytes"
             )
         self._payload = self._place(message)
-        assert len(self._payload) == message.payload_bytes, "a place of another size"
+        assert len(self._payload) == message.payload_bytes, (
+            "the buffer does not match the payload size"
+        )
         self._carrier, self._filled = message, 0
         here = min(self._end - self._start, len(self._payload))
         self._payload[:here] = self._view[self._start : self._start + here]
@@ -155,7 +165,7 @@ class Wire(asyncio.BufferedProtocol):
             self._on_message(message, payload)
 
     def _make_room(self, wanted: int) -> None:
-        """Move what is there to the front, into a larger buffer if `wanted` needs one."""
+        """Move unparsed bytes to the front of the buffer, growing it if `needed` requires."""
         kept = bytes(self._view[self._start : self._end])
         if wanted > len(self._head) or len(kept) == len(self._head):
             self._head = bytearray(max(wanted, 2 * len(self._head)))
@@ -170,7 +180,7 @@ class Wire(asyncio.BufferedProtocol):
         return self._transport is not None and not self._transport.is_closing()
 
     def write(self, message: Message, payload: Buffers = ()) -> None:
-        """Hand it over; the buffers must stay as they are until the peer has answered."""
+        """Queue a message. The buffers must not change until the peer has replied."""
         if self._transport is None or self._transport.is_closing():
             raise PeerUnreachable("the connection is closed")
         frame = encode_frame(message)
@@ -180,7 +190,7 @@ class Wire(asyncio.BufferedProtocol):
             self._transport.write(frame)
 
     async def room(self) -> None:
-        """Until the peer has read enough of what was written."""
+        """Wait until the write buffer has drained enough to send more."""
         await self._room.wait()
 
     def pause_reading(self) -> None:
@@ -197,7 +207,7 @@ class Wire(asyncio.BufferedProtocol):
             self._transport.abort()
 
     def close(self) -> None:
-        """End it once what was written has left."""
+        """Close the connection after sending the buffered data."""
         if self._transport is not None:
             self._transport.close()
 

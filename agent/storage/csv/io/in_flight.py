@@ -1,4 +1,4 @@
-"""What of one volume is under way on this node, by the turn in which it began."""
+"""Tracking of a volume's in-flight I/O by the mode sequence number at which it started."""
 
 import asyncio
 import contextlib
@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 
 class UnderWay:
-    """Whoever changes the way waits until what went the old way has ended."""
+    """Counts in-flight I/O, so that a mode change can wait for the old mode's I/O to end."""
 
     def __init__(self) -> None:
         self._turns = Counter[int]()
@@ -25,7 +25,7 @@ class UnderWay:
                 self._ended.set()
 
     async def drained(self, turn: int) -> None:
-        """Once nothing is left that began before `turn`."""
+        """Wait until all I/O that started before `mode_seq` has ended."""
         while any(began < turn for began in self._turns):
             self._ended.clear()
             await self._ended.wait()

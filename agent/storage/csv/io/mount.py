@@ -1,7 +1,8 @@
-"""A mounted volume at its owner: the pure file system, and the disk that it lies on.
+"""A mounted volume on its owner: the pure file system connected to its disk.
 
-Changes of metadata are answered when the transaction that holds them is on the disk; those that
-come while one is being written share the next. Any failure of the disk ends the mount.
+A metadata change returns once its transaction is on disk. Changes that arrive during a write share
+the next transaction (group commit). A failed commit, a lost path or a reservation conflict ends the
+mount.
 """
 
 import asyncio
@@ -27,7 +28,7 @@ ZEROS_AT_ONCE = 4
 
 
 async def read_blocks(device: BlockDevice, block: int, blocks: int) -> bytes:
-    """Blocks of the file system, which may be larger than the disk's own."""
+    """Read file system blocks, which may be larger than the disk's blocks."""
     content = bytearray(blocks * BLOCK_BYTES)
     view, done = memoryview(content), 0
     first = block * BLOCK_BYTES // device.block_bytes
@@ -43,7 +44,7 @@ def blocks_of(device: BlockDevice) -> int:
 
 
 async def carry_out(device: BlockDevice, transaction: Transaction) -> None:
-    """Stage by stage; after each everything is on stable storage."""
+    """Write a transaction stage by stage, flushing after each."""
     for stage in transaction.stages:
         for part in stage:
             if isinstance(part, Write):
@@ -62,7 +63,7 @@ async def _zero(device: BlockDevice, block: int, blocks: int) -> None:
             zeros = memoryview(ZEROS)[: min(ZERO_BYTES, end - at)]
             await device.write(_lba(device, at), [zeros])
 
-    # All have ended before anything is told, also that one failed.
+    # Wait for all writes to end before returning or raising.
     for failed in await asyncio.gather(
         *(work() for _ in range(ZEROS_AT_ONCE)), return_exceptions=True
     ):
@@ -74,13 +75,13 @@ def _lba(device: BlockDevice, disk_offset: int) -> int:
     lba, rest = divmod(disk_offset, device.block_bytes)
     if rest:
         raise BadRange(
-            f"byte {disk_offset} is not where a block of {device.block_bytes} bytes begins"
+            f"offset {disk_offset} is not aligned to the disk's {device.block_bytes}-byte blocks"
         )
     return lba
 
 
 async def read_runs(device: BlockDevice, found: Sequence[Run], target: memoryview) -> None:
-    """Fill `target`; what was never written is zeros, whatever lies on the disk."""
+    """Read the runs into `target`. Unwritten runs read as zeros, whatever is on the disk."""
     at = 0
     for run in found:
         piece = target[at : at + run.length_bytes]
@@ -110,7 +111,7 @@ def _converted(filesystem: Filesystem, grant: int, offset: int, length: int) -> 
 
 
 class Mount:
-    """One mount under one epoch. `faulted` is called once, when the disk failed it."""
+    """One mount at one epoch. `on_fault` is called once if a disk failure ends it."""
 
     def __init__(
         self, device: BlockDevice, filesystem: Filesystem, faulted: Callable[[str], None]
@@ -120,7 +121,7 @@ class Mount:
         self._faulted = faulted
         self._dead = ""
         self._converting = Counter[int]()
-        """Files of which memory calls blocks written whose zeros are not stable yet: how often."""
+        """Pending conversions per file: blocks marked written whose zeros are not yet durable."""
 
         self._next: asyncio.Future[None] | None = None
         self._writer: asyncio.Task[None] | None = None
@@ -129,7 +130,7 @@ class Mount:
     async def begin(
         cls, device: BlockDevice, epoch: Epoch, faulted: Callable[[str], None]
     ) -> "tuple[Mount, tuple[str, ...]]":
-        """Replay the journal and write the epoch; returns what had to be repaired, too."""
+        """Replay the journal and write the epoch. Return the mount and the repairs made."""
         blocks = blocks_of(device)
         head = await read_blocks(device, 0, HEAD_BLOCKS)
         metadata = read_superblock(head, blocks).metadata
@@ -141,7 +142,7 @@ class Mount:
     # ---- metadata
 
     async def change(self, operation: Callable[[Filesystem], T]) -> T:
-        """Do it, and return when it is on the disk. What it refuses has changed nothing."""
+        """Run an operation and wait until it is on disk. A refused operation changes nothing."""
         while self.filesystem.is_batch_full and not self._dead:
             await self._committed()
         self._check()
@@ -151,7 +152,7 @@ class Mount:
 
     def _check(self) -> None:
         if self._dead:
-            raise PathLost(f"The volume's mount has ended: {self._dead}")
+            raise PathLost(f"The volume is no longer mounted: {self._dead}")
 
     async def _committed(self) -> None:
         self._check()
@@ -176,14 +177,15 @@ class Mount:
             return
         self._dead = reason
         for future in (*waiting, *([self._next] if self._next else [])):
-            future.set_exception(PathLost(f"The volume's mount has ended: {reason}"))
-            future.exception()  # somebody may have gone meanwhile
+            future.set_exception(PathLost(f"The volume is no longer mounted: {reason}"))
+            future.exception()  # mark it as retrieved; the waiter may be gone
         self._next = None
         self._faulted(reason)
 
     async def convert(self, grant: int, offset: int, length: int) -> Opened:
-        """Make it writable; the file as it is on the disk then. Of the blocks that somebody else is
-        having prepared meanwhile the answer says nothing: zeros may still be on their way to them.
+        """Convert unwritten blocks, and return the file's committed state.
+
+        The result omits later conversions by other clients, whose zeros may still be in flight.
         """
         file = int(self.filesystem.look(grant).file)
         self._converting[file] += 1
@@ -195,15 +197,15 @@ class Mount:
                 del self._converting[file]
 
     async def look(self, grant: int) -> Opened:
-        """The file as it is on the disk."""
+        """Return the file's committed size and extents."""
         return await self.change(lambda fs: fs.look(grant))
 
     async def _prepared(self, grant: int) -> None:
-        """Until memory says of this file's blocks what is so on the disk."""
+        """Wait until the file's pending conversions are on disk."""
         while int(self.filesystem.look(grant).file) in self._converting:
             await self._committed()
 
-    # ---- file data of who is redirected
+    # ---- redirected file I/O
 
     async def read(self, grant: int, offset: int, target: memoryview) -> None:
         self._check()
@@ -236,7 +238,7 @@ class Mount:
             raise
 
     async def end(self) -> None:
-        """What is under way ends; nothing is begun any more."""
+        """Wait for the current commit, then refuse further operations."""
         if self._writer is not None and not self._writer.done():
             await asyncio.wait({self._writer})
         self._dead = self._dead or "it was unmounted"

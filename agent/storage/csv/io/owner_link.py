@@ -1,4 +1,4 @@
-"""The way of a node to the owner of a volume: over TCP, network after network, or on the spot."""
+"""A client's link to a volume's owner: over TCP with network failover, or in-process."""
 
 import asyncio
 from collections.abc import Callable
@@ -23,18 +23,19 @@ NO_DATA = memoryview(b"")
 
 
 class OwnerLink(Protocol):
-    """To the owner under one epoch. Feeds OwnerReached and OwnerLost."""
+    """A link to the owner at one epoch. It feeds `OwnerConnected` and `OwnerLost` events."""
 
     async def run(self) -> None: ...
     async def ask(
         self, request: VolumeRequest, data: Buffers = (), target: memoryview = NO_DATA
     ) -> VolumeAnswer:
-        """The answer; the file data of a FileRead is in `target` then. `PeerUnreachable` when the
-        connection went, and while there is none.
+        """Send a request and return the reply. The data of a `FileRead` goes into `target`.
+
+        Raises `PeerUnreachable` if there is no connection or it is lost.
         """
 
     def renew(self, reason: str) -> None:
-        """The owner would not serve: begin anew after a while."""
+        """Drop the connection because the owner denied a request, and reconnect."""
 
 
 @dataclass(slots=True)
@@ -45,7 +46,7 @@ class _Asked:
 
 @dataclass(slots=True)
 class _Line:
-    """One connection."""
+    """One TCP connection and its pending requests."""
 
     wire: Wire
     lost: asyncio.Future[str]
@@ -53,8 +54,10 @@ class _Line:
 
 
 class RemoteLink:
-    """`to` another node. When a connection breaks the next network is tried at once; only when all
-    were tried in vain is the owner lost.
+    """A link to an owner on another node.
+
+    When a connection fails, the next network is tried at once. The owner is reported lost only
+    after all networks have failed.
     """
 
     def __init__(
@@ -71,10 +74,10 @@ class RemoteLink:
         self._line: _Line | None = None
         self._up = asyncio.Event()
         self._is_reached = False
-        self._reason = "no network of this node leads to it"
+        self._reason = "this node shares no network with the owner"
         self._renewed = False
         self.address: Address | None = None
-        """Over which it is connected now."""
+        """The addresses of the current connection."""
 
     async def run(self) -> None:
         first = 0
@@ -87,14 +90,14 @@ class RemoteLink:
                     continue
                 first, line = found
                 await self._use(line)
-                first += 1  # another network first: this one has just failed
+                first += 1  # this network has just failed, so start with the next
                 if self._renewed:
                     self._renewed = False
                     await asyncio.sleep(AGAIN_AFTER_S)
         finally:
             self._up.clear()
             if self._line is not None:
-                self._line.wire.abort("the node needs it no more")
+                self._line.wire.abort("the link is no longer needed")
 
     async def _connect(self, first: int) -> tuple[int, _Line] | None:
         addresses = self._to.addresses
@@ -104,8 +107,8 @@ class RemoteLink:
             try:
                 async with asyncio.timeout(CONNECT_WITHIN_S):
                     line = await self._attach(local, host, port)
-            except (OSError, PeerUnreachable) as error:  # TimeoutError is one of the first
-                self._reason = f"{host}:{port}: {str(error) or 'no answer in time'}"
+            except (OSError, PeerUnreachable) as error:  # TimeoutError is an OSError
+                self._reason = f"{host}:{port}: {str(error) or 'timed out'}"
                 continue
             self.address = addresses[number]
             return number, line
@@ -136,12 +139,12 @@ class RemoteLink:
                 case messages.Failed():
                     _answer(asked, message)
                 case _:
-                    wire.abort(f"{type(message).__name__} is no answer")
+                    wire.abort(f"unexpected {type(message).__name__} from the owner")
 
         def place(message: messages.FileRead | messages.WriteFile) -> memoryview:
             one = asked.get(message.request)
             if one is None or len(one.target) != message.payload_bytes:
-                raise BadFrame("file data that nobody has asked for")
+                raise BadFrame("received file data that was not requested")
             return one.target
 
         def gone(reason: str) -> None:
@@ -151,7 +154,9 @@ class RemoteLink:
                 greeted.set_result(reason)
             for one in asked.values():
                 if not one.answer.done():
-                    one.answer.set_exception(PeerUnreachable(f"the owner's link broke: {reason}"))
+                    one.answer.set_exception(
+                        PeerUnreachable(f"the connection to the owner was lost: {reason}")
+                    )
                     one.answer.exception()
 
         wire = Wire(said, place, gone)
@@ -162,7 +167,7 @@ class RemoteLink:
             if refused:
                 raise PeerUnreachable(refused)
         except BaseException:
-            wire.abort("not let in")
+            wire.abort("attach failed")
             raise
         return _Line(wire, lost, asked)
 
@@ -178,7 +183,9 @@ class RemoteLink:
 
     def _lose(self, reason: str) -> None:
         self._is_reached = False
-        self._feed(client_events.OwnerLost(self._to.epoch, f"The owner is not reached: {reason}"))
+        self._feed(
+            client_events.OwnerLost(self._to.epoch, f"The volume's owner is unreachable: {reason}")
+        )
 
     async def ask(
         self, request: VolumeRequest, data: Buffers = (), target: memoryview = NO_DATA
@@ -222,7 +229,7 @@ def _answer(asked: dict[int, _Asked], message: VolumeAnswer) -> None:
 
 
 class LocalLink:
-    """To this node itself."""
+    """An in-process link, for when this node is the owner."""
 
     def __init__(
         self,
@@ -281,4 +288,4 @@ class LocalLink:
         self._dropped.set()
 
     async def ended(self) -> None:
-        """What is under way here is seen by who waits for all requests."""
+        """Return at once: local requests are covered by the wait for all requests."""

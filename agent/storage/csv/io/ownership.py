@@ -1,4 +1,4 @@
-"""Carries out what the owner of a disk wants: reservation, mount, keys, last words."""
+"""The driver of the CSV owner: executes its reservation, mount, fencing and report actions."""
 
 import asyncio
 import itertools
@@ -19,22 +19,25 @@ from protocol.messages import VolumeRequest
 from protocol.names import ClusterId, Incarnation, VolumeName
 
 QUIESCE_WITHIN_S = 10.0
-"""After this a planned release is an unclean one."""
+"""A planned release that takes longer than this becomes an unclean one."""
 
 FENCE_ROUNDS = 2
-"""A key may be registered anew while the first ones are removed."""
+"""A key may be registered again while the first ones are being removed."""
 
 
 class Peer(Protocol):
-    """A client's connection; the node's own client has one without a network."""
+    """A client's connection: TCP, or in-process for this node's own client."""
 
     def drop(self, reason: str) -> None: ...
     async def ended(self) -> None:
-        """Once nothing that came from it is under way; nothing more is read from it."""
+        """Stop reading from the peer, and wait until its in-flight requests have ended."""
 
 
 class Ownership:
-    """One disk under one epoch. `said` hears SayTaken and SayGiven, the latter once."""
+    """Drives the ownership of one disk at one epoch.
+
+    `on_report` receives `ReportAcquired`, and `ReportReleased` once at the end.
+    """
 
     def __init__(
         self,
@@ -55,16 +58,16 @@ class Ownership:
         self._settled = asyncio.Event()
         self._inbox: deque[OwnerEvent] = deque()
         self._leaving: set[Peer] = set()
-        """Dropped; something of them may still be under way."""
+        """Dropped peers that may still have requests in flight."""
 
-    # ---- the door
+    # ---- entry point
 
     def begin(self, volume: VolumeName, is_private: bool = False) -> None:
         for action in self.owner.begin(volume, is_private):
             self._do(action)
 
     def feed(self, event: OwnerEvent) -> None:
-        """One event after the other, also where carrying out one brings the next."""
+        """Handle an event. One that arises while another is being handled is queued."""
         self._inbox.append(event)
         if len(self._inbox) > 1:
             return
@@ -131,11 +134,11 @@ class Ownership:
                 case owner_events.RemoveKeys(incarnation, generation, token):
                     event = await self._remove(incarnation, generation, token)
                 case _:
-                    raise AssertionError(f"nobody carries out {type(action).__name__}")
+                    raise AssertionError(f"unhandled action {type(action).__name__}")
         except VolumeError as error:
             event = owner_events.Faulted(str(error), is_refusal=True)
         except (DiskError, TimeoutError) as error:
-            event = owner_events.Faulted(str(error) or "Its requests did not end in time.")
+            event = owner_events.Faulted(str(error) or "In-flight requests did not finish in time.")
         self.feed(event)
 
     async def _mount(self) -> OwnerEvent:
@@ -162,7 +165,7 @@ class Ownership:
         try:
             await mount.change(lambda fs: fs.fence(holder))
         except (DiskError, VolumeError):
-            pass  # the mount's end was told; the next one takes them back
+            pass  # a failed mount is reported separately; the next mount revokes the grants
 
     async def _remove(self, incarnation: Incarnation, generation: int, token: int) -> OwnerEvent:
         try:
@@ -172,7 +175,7 @@ class Ownership:
         except DiskError as error:
             left = str(error)
             if isinstance(error, PathLost):
-                self.feed(owner_events.Faulted(left))  # an owner without its disk serves nobody
+                self.feed(owner_events.Faulted(left))  # an owner without its disk cannot serve
         if left:
             return owner_events.KeysStayed(incarnation, token, left)
         return owner_events.KeysRemoved(incarnation, generation, token)
@@ -180,17 +183,17 @@ class Ownership:
     # ---- clients
 
     def refuses(self, hello: messages.Attach) -> str:
-        """Why it is not let in; empty if it is."""
+        """Return why the client may not attach, or an empty string if it may."""
         owner = self.owner
         if (hello.cluster, hello.epoch) != (owner.cluster, owner.epoch):
-            return f"This node owns the disk under epoch {owner.epoch}, not {hello.epoch}."
+            return f"This node owns the disk at epoch {owner.epoch}, not {hello.epoch}."
         denied = owner.comes_in(hello.incarnation)
         return "" if denied is None else denied.reason
 
     async def admit(self, client: Incarnation, peer: Peer) -> None:
         before = self._peers.get(client)
         if before is not None and before is not peer:
-            before.drop("The same node connected again.")
+            before.drop("The same node opened a new connection.")
             await before.ended()
         self._peers[client] = peer
         self.feed(owner_events.ClientCame(client))
@@ -201,7 +204,7 @@ class Ownership:
         service = self.service
         if service is None:
             return messages.Failed(
-                request.request, NOT_OWNER, "It is not mounted here.", True
+                request.request, NOT_OWNER, "The volume is not mounted on this node.", True
             ), None
         if isinstance(request, messages.Redirect | messages.GoDirect):
             return await self._agree(client, request), None
@@ -224,7 +227,7 @@ class Ownership:
         return messages.Done(request.request)
 
     async def left_behind(self) -> None:
-        """Until nothing is under way of those who were dropped."""
+        """Wait until dropped peers have no requests in flight."""
         for peer in list(self._leaving):
             await self._leave(peer)
 
@@ -233,14 +236,14 @@ class Ownership:
         self._leaving.discard(peer)
 
     async def settled(self) -> bool:
-        """Once it is owned or over: whether it is owned."""
+        """Wait until acquisition has finished, and return whether the disk is owned."""
         await self._settled.wait()
         return self.owner.phase is OwnerPhase.OWNED
 
     async def end(self) -> None:
-        """The node ends: nothing more is done, and nothing is told."""
+        """Stop for node shutdown, without further actions or reports."""
         self._said = lambda _: None
-        self.feed(owner_events.Faulted("The node ends."))
+        self.feed(owner_events.Faulted("The node is shutting down."))
         for job in list(self._jobs):
             job.cancel()
         if self._jobs:
@@ -248,7 +251,10 @@ class Ownership:
 
 
 async def remove_keys(lun: Lun, cluster: ClusterId, lives: tuple[FencedLife, ...]) -> str:
-    """PREEMPT AND ABORT every key of these lives; says which is left, empty if none."""
+    """PREEMPT AND ABORT all keys of these incarnations.
+
+    Returns a message naming a key that remains, or an empty string on success.
+    """
     for _ in range(FENCE_ROUNDS):
         if not (left := keys_of_lives(cluster, lives, await lun.keys())):
             return ""

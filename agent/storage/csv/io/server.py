@@ -1,4 +1,4 @@
-"""Serves the volumes that this node owns to the other nodes, on its cluster networks alone."""
+"""The TCP server for the volumes that this node owns. It listens only on cluster networks."""
 
 import asyncio
 import contextlib
@@ -14,17 +14,17 @@ from protocol.messages import VolumeMessage, VolumeRequest
 from protocol.names import Incarnation
 
 REQUESTS_MAX = 32
-"""Of one connection under way; more than these wait unread."""
+"""In-flight requests per connection. Reading pauses at this limit."""
 
 LINKS_MAX = 256
 ATTACH_WITHIN_S = 5.0
-"""Whoever has not said by then what it wants is hung up on."""
+"""A connection that has not sent `Attach` within this time is closed."""
 
 PORT_TRIES = 8
 
 
 class Connection:
-    """One client's connection, for one volume under one epoch."""
+    """One client's connection, for one volume at one epoch."""
 
     def __init__(self, server: "VolumeServer") -> None:
         self._server = server
@@ -44,7 +44,7 @@ class Connection:
             if len(self._jobs) >= REQUESTS_MAX:
                 self.wire.pause_reading()
         else:
-            self.wire.abort(f"{type(message).__name__} does not come here")
+            self.wire.abort(f"unexpected {type(message).__name__}")
 
     def _ended(self, job: asyncio.Task[None]) -> None:
         self._jobs.discard(job)
@@ -63,7 +63,7 @@ class Connection:
             self.wire.close()
             return
         self._client = hello.incarnation
-        # What came over an earlier connection of this client may still write: it ends first.
+        # Requests from this client's earlier connection may still write, so wait for them.
         await ownership.admit(hello.incarnation, self)
         self._ownership = ownership
         self._say(messages.Attached(hello.disk, hello.epoch, ownership.owner.me))
@@ -75,25 +75,26 @@ class Connection:
         self._say(answer, data)
 
     def _say(self, message: VolumeMessage, data: memoryview | None = None) -> None:
-        with contextlib.suppress(PeerUnreachable):  # it asks again over another connection
+        with contextlib.suppress(PeerUnreachable):  # the client retries on another connection
             self.wire.write(message, () if data is None else (data,))
 
     def _lost(self, reason: str) -> None:
-        """The owner does not forget the client: it may be back over another network, and what of it
-        is under way still has to end before that.
+        """Forget the connection, but not the client.
+
+        The client may return over another network, and its in-flight requests must end first.
         """
         self._server.gone(self)
 
     def give_up(self) -> None:
         if self._attaching is None and self.wire.is_open:
-            self.wire.abort("it did not say what it wants")
+            self.wire.abort("timed out waiting for Attach")
 
     def drop(self, reason: str) -> None:
         self._say(messages.Failed(0, "not-owner", reason, True))
         self.wire.close()
 
     async def ended(self) -> None:
-        """Wait for what is under way; nothing more comes."""
+        """Stop reading, and wait for in-flight requests."""
         self.wire.pause_reading()
         if self._jobs:
             await asyncio.wait(set(self._jobs))
@@ -108,7 +109,7 @@ def _address(server: asyncio.Server) -> str:
 
 
 class VolumeServer:
-    """Listens on each address with one port for all of them."""
+    """Listens on the same port on every address."""
 
     def __init__(self, find: Callable[[DiskId], Ownership | None]) -> None:
         self.find = find
@@ -118,14 +119,14 @@ class VolumeServer:
         self._tasks: set[asyncio.Task[None]] = set()
 
     async def listen(self, addresses: Iterable[str], port: int) -> int:
-        """`Refused` if the port is in use."""
+        """Start listening and return the port. Raises `Refused` if the port is in use."""
         wanted, tries = tuple(addresses), 1 if port else PORT_TRIES
         while True:
             try:
                 return await self._listen(wanted, port)
             except OSError as error:
                 await self.close()
-                tries -= 1  # a port that was free on one address may be taken on the next
+                tries -= 1  # a port that is free on one address may be in use on the next
                 if not tries:
                     raise Refused(
                         f"cannot serve volumes on port {port}: {error.strerror}"
@@ -142,7 +143,7 @@ class VolumeServer:
     def _accepted(self) -> Wire:
         connection = Connection(self)
         if len(self._connections) >= LINKS_MAX:
-            connection.wire.abort("one connection too many")
+            connection.wire.abort("too many connections")
         self._connections.add(connection)
         asyncio.get_running_loop().call_later(ATTACH_WITHIN_S, connection.give_up)
         return connection.wire
@@ -157,20 +158,20 @@ class VolumeServer:
         return task
 
     def stop_listening_on(self, address: str) -> None:
-        """That network is gone: its connections are, and no new ones come."""
+        """Close the listener and the connections on an address whose network is gone."""
         for server in [one for one in self._servers if _address(one) == address]:
             server.close()
             self._servers.remove(server)
         for connection in list(self._connections):
             if connection.wire.is_open and connection.wire.sockname[0] == address:
-                connection.wire.abort("its network is gone")
+                connection.wire.abort("the network is gone")
 
     async def close(self) -> None:
         for server in self._servers:
             server.close()
         self._servers.clear()
         for connection in list(self._connections):
-            connection.wire.abort("the node ends")
+            connection.wire.abort("the node is shutting down")
         while tasks := [task for task in self._tasks if task is not asyncio.current_task()]:
             for task in tasks:
                 task.cancel()

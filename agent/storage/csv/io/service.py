@@ -1,4 +1,4 @@
-"""What the owner of a volume does for one request of a node, whichever way it came."""
+"""Execution of client requests on a volume's owner, for both local and remote clients."""
 
 import asyncio
 from collections.abc import Callable
@@ -21,22 +21,22 @@ Reply = tuple[VolumeAnswer, memoryview | None]
 
 @dataclass(slots=True)
 class Service:
-    """Of one volume under one epoch."""
+    """The request handler of one volume at one epoch."""
 
     owner: VolumeOwner
     mount: Mount
     has_lease: Callable[[], bool]
     under_way: int = 0
     idle: asyncio.Event = field(default_factory=asyncio.Event)
-    """Set when a request has ended and none is left."""
+    """Set when the last in-flight request ends."""
 
     writes: set[tuple[int, asyncio.Event]] = field(default_factory=set)
-    """Under way: to which file, and what is set at its end."""
+    """In-flight writes: the file, and an event that is set when the write ends."""
 
     async def serve(
         self, client: Incarnation, request: VolumeRequest, payload: memoryview | None
     ) -> Reply:
-        """The answer, and the file data behind it. Redirect and GoDirect are not for here."""
+        """Return the reply and its file data. `Redirect` and `GoDirect` are handled elsewhere."""
         denied = self.owner.admits(client, request, self.has_lease())
         if denied is not None:
             return messages.Failed(request.request, denied.code, denied.reason, True), None
@@ -61,12 +61,14 @@ class Service:
         match request:
             case messages.ReadFile(_, grant, offset, length):
                 if not 0 < length <= PAYLOAD_BYTES_MAX:
-                    raise BadRange(f"a read has 1 to {PAYLOAD_BYTES_MAX} bytes, not {length}")
+                    raise BadRange(
+                        f"invalid read length {length}: expected 1 to {PAYLOAD_BYTES_MAX} bytes"
+                    )
                 target = room_of(length)
                 await self.mount.read(grant, offset, target)
                 return messages.FileRead(number, length), target
             case messages.WriteFile(_, grant, offset, durable):
-                assert payload is not None, "a write carries its bytes"
+                assert payload is not None, "a write must carry data"
                 await self._write(grant, offset, payload, durable)
             case messages.FlushVolume():
                 await self.mount.flush()
@@ -76,7 +78,7 @@ class Service:
                         path, client, writable=writable, vm=vm or None, epoch=int(epoch)
                     )
                 )
-                # Who opens it under a new epoch shall find no write of an older one behind it.
+                # No write of an older epoch may land after the file is opened at a new one.
                 for file, ended in tuple(self.writes):
                     if file == int(opened.file):
                         await ended.wait()
@@ -102,8 +104,9 @@ class Service:
             write[1].set()
 
     async def remove_folder(self, path: str, vm: VmName, vm_epoch: Epoch) -> None:
-        """Of a VM that is gone for good, with what is in it, also what somebody has open still:
-        such blocks stay in quarantine until that grant is returned or its holder fenced.
+        """Remove a deleted VM's folder, including files that are still open.
+
+        Their blocks stay in quarantine until the grant is returned or its holder is fenced.
         """
         self.under_way += 1
         try:
@@ -115,7 +118,7 @@ class Service:
                 self.idle.set()
 
     async def _removed(self, path: str, vm: VmName, vm_epoch: Epoch) -> bool:
-        """False if one record of the journal had no room for it all."""
+        """Remove as much as fits in one journal record. Return whether removal is complete."""
         try:
             await self.mount.change(lambda fs: remove_folder(fs, path, vm, vm_epoch))
         except BatchFull:
@@ -124,7 +127,7 @@ class Service:
         return True
 
     async def _name(self, request: VolumeRequest) -> Reply:
-        """What is about names and sizes."""
+        """Serve a request that creates, deletes, renames, grows or lists files."""
         change = self.mount.change
         match request:
             case messages.CreateFile(_, path, is_folder, size_bytes):
@@ -149,7 +152,7 @@ class Service:
                 )
                 return messages.FolderListed(number, listed, len(left) <= ENTRIES_MAX), None
             case _:
-                raise AssertionError(f"nobody serves {type(request).__name__}")
+                raise AssertionError(f"unhandled request {type(request).__name__}")
         return messages.Done(request.request), None
 
 

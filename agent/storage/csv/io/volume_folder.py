@@ -1,4 +1,4 @@
-"""`ClusterStorage/VolumeN` on this node: a folder for each shared volume, which says what it is."""
+"""The `ClusterStorage/VolumeN` folders on this node, each with a status file for its volume."""
 
 import json
 from pathlib import Path
@@ -11,8 +11,9 @@ MARK = ".hvlab"
 
 
 class VolumeFolders:
-    """Under the node's state folder. Only names and labels lie there; the files are on the
-    volumes, and reached through the agent.
+    """Maintains the volume folders under the node's state folder.
+
+    They hold only status files. The volumes' own files are accessed through the agent.
     """
 
     def __init__(self, base: Path) -> None:
@@ -23,7 +24,7 @@ class VolumeFolders:
         self._shown: dict[VolumeName, str] = {}
 
     def name_root(self, root: str) -> None:
-        """A root that is renamed takes its folders along; a stranger of its name is moved away."""
+        """Create or rename the root folder. A foreign folder with that name is moved aside."""
         if not root or root == self.root:
             return
         self.trouble, self.trouble_text = FolderTrouble.NONE, ""
@@ -35,12 +36,12 @@ class VolumeFolders:
                 aside = self._free_name(path)
                 path.rename(aside)
                 self.trouble = FolderTrouble.RENAMED
-                self.trouble_text = f"{path.name} was there already and is now {aside.name}."
+                self.trouble_text = f"{path.name} already existed and was renamed to {aside.name}."
             path.mkdir(mode=0o700, parents=True, exist_ok=True)
             (path / MARK).touch()
         except OSError as error:
             self.trouble = FolderTrouble.FAILED
-            self.trouble_text = f"{path} could not be made: {error.strerror}."
+            self.trouble_text = f"{path} could not be created: {error.strerror}."
             return
         self.root = root
 
@@ -72,12 +73,12 @@ class VolumeFolders:
             fresh.replace(folder / LABEL)
         except OSError as error:
             self.trouble = FolderTrouble.FAILED
-            self.trouble_text = f"{folder} could not be made: {error.strerror}."
+            self.trouble_text = f"{folder} could not be created: {error.strerror}."
             return
         self._shown[status.volume] = label
 
     def hide(self, volume: VolumeName) -> None:
-        """Only what lies there of ours goes."""
+        """Remove the volume's status file and folder. Other files are never deleted."""
         self._shown.pop(volume, None)
         folder = self._base / self.root / volume
         if not self.root or not folder.is_dir():

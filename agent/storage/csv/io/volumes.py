@@ -1,7 +1,7 @@
-"""The shared volumes of a node, as VMs and operators use them: paths, virtual disks, small files.
+"""The file API of a node's shared volumes: virtual disks, small files and folders.
 
-All of it runs on the disk loop. An owner that is gone or moves is a delay; what the volume itself
-refuses is a `VolumeError`, and a disk that is lost for this life a `Conflict`.
+Everything runs on the disk loop. A lost or moving owner only delays a call. An operation that the
+volume refuses raises `VolumeError`, and a disk that is lost for this incarnation raises `Conflict`.
 """
 
 import asyncio
@@ -27,12 +27,12 @@ TEXT_BYTES_MAX = 1024 * 1024
 
 
 def rooted(path: str) -> str:
-    """A path as people write it, from the volume's root on."""
+    """Return the path with exactly one leading slash."""
     return f"/{path.lstrip('/')}"
 
 
 class VhdFile:
-    """An open virtual disk: what the guest sees of it ends before the footer."""
+    """An open VHD. The guest sees the data but not the footer."""
 
     def __init__(self, use: VolumeUse, handle: int, size_bytes: int) -> None:
         self.size_bytes = size_bytes
@@ -66,7 +66,7 @@ class VhdFile:
         await self._each([self._use.flush(self._handle)])
 
     async def close(self) -> None:
-        """Once nothing of it is under way; the grant goes back to the owner. May be repeated."""
+        """Wait for in-flight I/O, then return the grant to the owner. Idempotent."""
         while self._under_way:
             self._idle.clear()
             await self._idle.wait()
@@ -91,16 +91,17 @@ class VhdFile:
     def _check(self, offset: int, length: int) -> None:
         if offset < 0 or length <= 0 or offset + length > self.size_bytes:
             raise BadRange(
-                f"bytes {offset} to {offset + length} are not in a disk of {self.size_bytes}"
+                f"bytes {offset} to {offset + length} are not within a disk of {self.size_bytes} "
+                "bytes"
             )
         if offset % SECTOR_BYTES or length % SECTOR_BYTES:
             raise BadRange(
-                f"bytes {offset} to {offset + length} are not whole sectors of {SECTOR_BYTES}"
+                f"bytes {offset} to {offset + length} are not whole {SECTOR_BYTES}-byte sectors"
             )
 
 
 class Volumes:
-    """By the names that all nodes know them by."""
+    """File operations on shared volumes, which are addressed by their cluster-wide names."""
 
     def __init__(self, find: Callable[[VolumeName], VolumeUse | None]) -> None:
         self._find = find
@@ -108,7 +109,7 @@ class Volumes:
     def _use(self, volume: VolumeName) -> VolumeUse:
         use = self._find(volume)
         if use is None:
-            raise NotReady(f"{volume} is no shared volume that this node knows of.")
+            raise NotReady(f"{volume} is not a shared volume known to this node.")
         return use
 
     # ---- virtual disks
@@ -124,14 +125,14 @@ class Volumes:
             await use.read(handle, size_bytes, last)
             named = parse(bytes(last)).size_bytes
             if named != size_bytes:
-                raise BadRange(f"{path} has {size_bytes} bytes, and its footer names {named}.")
+                raise BadRange(f"{path} has {size_bytes} bytes, but its footer says {named}.")
         except BaseException:
             use.close(handle)
             raise
         return VhdFile(use, handle, size_bytes)
 
     async def make_vhd(self, volume: VolumeName, path: str, size_bytes: int) -> None:
-        """One of this size that is there stays; the footer comes last and makes it one."""
+        """Create a VHD, or keep an existing one of this size. The footer is written last."""
         use, path = self._use(volume), rooted(path)
         content = footer(size_bytes, uuid.uuid4().bytes, time.time())
         await self._above(use, path)
@@ -140,7 +141,7 @@ class Volumes:
         try:
             if use.size_bytes(handle) != size_bytes + FOOTER_BYTES:
                 raise FileExists(
-                    f"{path} is there with {use.size_bytes(handle)} bytes; remove it first."
+                    f"{path} already exists with {use.size_bytes(handle)} bytes; remove it first."
                 )
             last = memoryview(bytearray(FOOTER_BYTES))
             await use.read(handle, size_bytes, last)
@@ -150,13 +151,13 @@ class Volumes:
             use.close(handle)
 
     async def _above(self, use: VolumeUse, path: str) -> None:
-        """All folders that the path goes through."""
+        """Create any missing parent folders of `path`."""
         names = path.split("/")[1:-1]
         for count in range(1, len(names) + 1):
             await self._made(use, "/" + "/".join(names[:count]), None)
 
     async def _made(self, use: VolumeUse, path: str, size_bytes: int | None) -> None:
-        """A folder where no size is given. That it is there already is no error."""
+        """Create a file, or a folder if `size_bytes` is None, unless it already exists."""
         with contextlib.suppress(FileExists):
             await use.ask(
                 lambda number: messages.CreateFile(
@@ -175,7 +176,9 @@ class Volumes:
         try:
             size_bytes = use.size_bytes(handle)
             if size_bytes > TEXT_BYTES_MAX:
-                raise BadRange(f"{path} has {size_bytes} bytes; that is no text of ours.")
+                raise BadRange(
+                    f"{path} has {size_bytes} bytes, which is too large for a text file."
+                )
             if not size_bytes:
                 return ""
             content = memoryview(bytearray(-(-size_bytes // SECTOR_BYTES) * SECTOR_BYTES))
@@ -185,11 +188,13 @@ class Volumes:
         return bytes(content[:size_bytes]).decode()
 
     async def write_text(self, volume: VolumeName, path: str, text: str) -> None:
-        """Beside, then under its name: all of it is there, or what was there before."""
+        """Replace a file atomically, by writing a temporary file and renaming it."""
         use, path = self._use(volume), rooted(path)
         content = text.encode()
         if len(content) > TEXT_BYTES_MAX:
-            raise BadRange(f"{path} would have {len(content)} bytes; at most {TEXT_BYTES_MAX}.")
+            raise BadRange(
+                f"{path} would have {len(content)} bytes; the limit is {TEXT_BYTES_MAX}."
+            )
         fresh = f"{path}.{uuid.uuid4().hex[:8]}.new"
         await self._above(use, path)
         await self._made(use, fresh, len(content))
@@ -202,21 +207,21 @@ class Volumes:
                 use.close(handle)
         await use.ask(lambda number: messages.RenameFile(number, fresh, path, True))
 
-    # ---- names
+    # ---- folders and names
 
     async def entries(self, volume: VolumeName, path: str) -> tuple[messages.FolderEntry, ...]:
         use, found, after = self._use(volume), list[messages.FolderEntry](), ""
         path = rooted(path)
         while True:
             answer = await use.ask(partial(_listing, path, after))
-            assert isinstance(answer, messages.FolderListed), "a listing is answered by one"
+            assert isinstance(answer, messages.FolderListed), "expected a FolderListed reply"
             found += answer.entries
             if answer.is_whole or not answer.entries:
                 return tuple(found)
             after = answer.entries[-1].name
 
     async def remove_folder(self, volume: VolumeName, path: str) -> None:
-        """With what is in it; that there is none is no error."""
+        """Remove a folder recursively. A missing folder is not an error."""
         path = rooted(path)
         try:
             entries = await self.entries(volume, path)
