@@ -39,13 +39,14 @@ def meet_all(
 
 
 def declared(moves: Iterable[Move], peer_says: Iterable[str]) -> set[tuple[str, str, str]]:
-    """The moves of a picture, without their conditions; 'out of turn' stands for all that the peer
-    may say.
+    """Return a diagram's transitions without their conditions.
+
+    'unexpected message' stands for every other message that the peer may send.
     """
     plain = {(move.was, move.on.partition(":")[0], move.now) for move in moves}
     forward = {(was, on) for was, on, now in plain if now != "GivenUp"}
     for was, on, now in sorted(plain):
-        if on == "out of turn":
+        if on == "unexpected message":
             plain.remove((was, on, now))
             plain |= {(was, said, now) for said in peer_says if (was, said) not in forward}
     return plain

@@ -27,5 +27,5 @@ def test_a_node_without_name_address_or_memory_is_no_node() -> None:
         AgentConfig(node=NodeName(""), endpoint=ENDPOINT, memory_bytes=PAGE_BYTES)
     with pytest.raises(ValueError, match="address"):
         AgentConfig(node=NodeName("a"), endpoint=Endpoint((), 1, 2), memory_bytes=PAGE_BYTES)
-    with pytest.raises(ValueError, match="at least a page"):
+    with pytest.raises(ValueError, match="at least one page"):
         AgentConfig(node=NodeName("a"), endpoint=ENDPOINT, memory_bytes=PAGE_BYTES - 1)

@@ -116,7 +116,7 @@ def test_a_leader_of_an_older_term_is_hung_up_on() -> None:
     note, close = welcome(core, term=TERM)
 
     assert isinstance(note, Log)
-    assert close == CloseLink("The coordinator speaks for term 7; term 8 was seen.")
+    assert close == CloseLink("The coordinator's term 7 is stale: this node has seen term 8.")
 
 
 def test_an_older_leaders_word_on_a_newer_leaders_link_ends_the_link() -> None:
@@ -132,7 +132,7 @@ def test_another_clusters_leader_is_hung_up_on() -> None:
     core = living()
 
     _, close = told(core, Welcome(ClusterId("c2"), Term(9), life("a"), TIMING))
-    assert close == CloseLink("The coordinator leads cluster c2; this node is of c1.")
+    assert close == CloseLink("The coordinator leads cluster c2, but this node belongs to c1.")
 
     welcome(core)
     _, close = told(core, Ping(ClusterId("c2"), TERM, 1))
@@ -227,7 +227,7 @@ def test_a_stop_in_mid_migration_ends_the_attempt() -> None:
     assert actions[0] == DestroyVm(VM)
     (gave_up,) = said(actions)
     assert isinstance(gave_up, GaveUp)
-    assert gave_up.reason == "sql01 is being stopped under epoch 1."
+    assert gave_up.reason == "sql01 is being stopped at epoch 1."
 
 
 def test_a_vm_that_the_coordinator_found_failed_is_ended_and_told_as_failed() -> None:
@@ -236,7 +236,7 @@ def test_a_vm_that_the_coordinator_found_failed_is_ended_and_told_as_failed() ->
     assert told(core, FailVm(CLUSTER, TERM, life("a"), VM, E1)) == [DestroyVm(VM)]
     (stopped,) = said([*core.handle(VmDestroyed(VM), 0.0)])
     assert isinstance(stopped, VmStopped)
-    assert stopped.reason == "The coordinator found it failed."
+    assert stopped.reason == "The coordinator marked it as failed."
 
 
 def test_a_vm_in_mid_migration_is_not_made_to_fail() -> None:
@@ -245,7 +245,7 @@ def test_a_vm_in_mid_migration_is_not_made_to_fail() -> None:
 
     (note,) = told(core, FailVm(CLUSTER, TERM, life("a"), VM, E1))
     assert isinstance(note, Log)
-    assert "a migration decides" in note.text
+    assert "it is being migrated" in note.text
 
 
 def test_a_guest_whose_disk_is_lost_is_ended_and_told_as_failed() -> None:

@@ -99,7 +99,7 @@ def test_who_is_left_out_of_a_view_stops_everything_and_begins_anew() -> None:
     stop, _, rejoin = propose(core, view(2, member("b"), member("c")))
 
     assert stop == SetLease(0.0)
-    assert rejoin == Rejoin("View 2 leaves a#1 out.")
+    assert rejoin == Rejoin("View 2 excludes a#1.")
     assert core.handle(Tick(), 9.0) == []
     assert core.wake_at() == float("inf")
 
@@ -110,7 +110,7 @@ def test_who_is_shown_a_view_without_it_begins_anew_even_if_it_never_saw_one_wit
 
     actions = propose(core, view(4, member("a"), of="a"))
 
-    assert actions[-1] == Rejoin("View 4 leaves d#1 out.")
+    assert actions[-1] == Rejoin("View 4 excludes d#1.")
 
 
 # ---- the lease
@@ -176,7 +176,7 @@ def test_guests_without_a_lease_are_turned_off_after_the_grace_time() -> None:
     stop, _, rejoin = core.handle(Tick(), 30.0)
 
     assert stop == SetLease(0.0)
-    assert rejoin == Rejoin("There was no quorum for 30 s: guests are turned off.")
+    assert rejoin == Rejoin("No quorum for 30 s: turning off all guests.")
 
 
 def test_the_grace_time_begins_when_the_lease_ends() -> None:

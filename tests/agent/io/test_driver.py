@@ -294,7 +294,7 @@ async def test_an_agent_whose_warm_parent_is_gone_can_run_no_vm_and_ends(tmp_pat
 
         os.kill(agent.warm.pid, signal.SIGKILL)
 
-        with pytest.raises(NotReady, match="can run no VM"):
+        with pytest.raises(NotReady, match="can no longer run VMs"):
             await asyncio.wait_for(agent.running, PATIENCE_S)
         agent.warm.close()
         agent.state.close()

@@ -63,7 +63,7 @@ def test_a_record_that_cannot_be_read_is_refused_with_what_to_do(
 ) -> None:
     folder = StateFolder(tmp_path)
     (tmp_path / "node.msgpack").write_bytes(content)
-    with pytest.raises(Refused, match=r"node\.msgpack cannot be read .* put it back"):
+    with pytest.raises(Refused, match=r"node\.msgpack cannot be read .* restore it"):
         folder.load()
     folder.close()
 

@@ -48,7 +48,7 @@ def test_a_node_takes_part_in_one_migration_at_a_time() -> None:
 
     reason = refused(told(core, reserve(core, attempt=2, vm=VmName("web"))))
 
-    assert reason == "This node takes part in attempt 1 already; try again when it has ended."
+    assert reason == "This node is busy with attempt 1; try again when it has ended."
 
 
 def test_a_node_takes_part_in_as_many_as_the_coordinator_allows() -> None:
@@ -58,7 +58,7 @@ def test_a_node_takes_part_in_as_many_as_the_coordinator_allows() -> None:
     second = replace(reserve(core, attempt=2, vm=VmName("web")), at_once=2)
     assert not [one for one in said(told(core, second)) if isinstance(one, GaveUp)]
     third = replace(reserve(core, attempt=3, vm=VmName("mail")), at_once=2)
-    assert "attempt 1 already" in refused(told(core, third))
+    assert "busy with attempt 1" in refused(told(core, third))
 
 
 def test_a_vm_is_moved_by_one_attempt_at_a_time_however_many_the_node_may_take_part_in() -> None:
@@ -67,14 +67,14 @@ def test_a_vm_is_moved_by_one_attempt_at_a_time_however_many_the_node_may_take_p
 
     again = replace(migrate(core), attempt=AttemptId(2), at_once=9)
 
-    assert "Another attempt moves" in refused(told(core, again))
+    assert "Another attempt is migrating" in refused(told(core, again))
     assert core.attempts.moves(VM)
 
 
 def test_a_vm_that_is_here_already_cannot_come() -> None:
     core = running(living())
 
-    assert refused(told(core, reserve(core))).startswith("This node still has a sql01")
+    assert refused(told(core, reserve(core))).startswith("This node still has an instance of sql01")
 
 
 def test_a_vm_that_does_not_fit_cannot_come() -> None:
@@ -83,7 +83,7 @@ def test_a_vm_that_does_not_fit_cannot_come() -> None:
 
     reason = refused(told(core, replace(reserve(core), spec=big)))
 
-    assert reason == "sql01 needs 1310720 bytes, and this node has 1048576 left."
+    assert reason == "sql01 needs 1310720 bytes of memory, but this node has only 1048576 free."
 
 
 @pytest.mark.parametrize("epoch", [Epoch(2), Epoch(0)])
@@ -155,7 +155,7 @@ def test_a_deadline_is_when_it_wants_to_be_woken() -> None:
     assert core.wake_at() == 63.0
     (message,) = said([*core.handle(Tick(), 63.0)])
     assert isinstance(message, GaveUp)
-    assert message.reason == "No source connected within 60 s."
+    assert message.reason == "The source did not connect within 60 s."
 
 
 def test_a_source_is_awaited_from_the_stop_decision_and_tells_its_target_before_the_pause() -> None:

@@ -212,7 +212,7 @@ def test_the_throttle_follows_the_policy_and_each_change_is_noted_with_its_reaso
     assert [shares(actions) for actions in told] == [[], [], [0.2], [], [0.3]]
     assert throttle_of(state) == 0.3
     (note,) = (action for action in told[2] if isinstance(action, Log))
-    assert note.text.endswith("The guest loses 20 % of its time.")
+    assert note.text.endswith("The guest is throttled by 20 %.")
 
 
 def test_from_the_pause_on_the_guests_time_is_its_own() -> None:
@@ -347,7 +347,7 @@ def test_a_policy_that_breaks_costs_the_attempt_and_the_guest_stays() -> None:
         after, actions = step(state, event, order, place, 1.0)
 
         assert isinstance(after, GivenUp)
-        assert after.told.reason.startswith(f"The migration policy {policy!r} broke ")
+        assert after.told.reason.startswith(f"The migration policy {policy!r} failed ")
         assert shares(actions) == ([0.0] if rounds else [])
 
 
@@ -372,7 +372,7 @@ def test_a_plug_in_that_refuses_in_the_middle_costs_the_attempt_and_no_more() ->
     after, _ = step(Connecting(), Connected(A, CSV), order, at(policies=shelf), 1.0)
 
     assert isinstance(after, GivenUp)
-    assert after.told.reason.endswith("is not possible: not twice.")
+    assert after.told.reason.endswith("': not twice.")
 
 
 def test_what_whoever_asked_chose_is_told_to_the_policy() -> None:
@@ -473,7 +473,7 @@ def test_after_the_grace_time_the_guest_stays_and_nobody_waits() -> None:
     after, actions = step(state, DeadlinePassed(), ORDER, here(limits=limits), 6.0)
 
     assert isinstance(after, GivenUp)
-    assert "it was reset; no network led to it for 4 s" in after.told.reason
+    assert "it was reset; could not reconnect on any network within 4 s" in after.told.reason
     assert of(CloseAttempt, actions) == [CloseAttempt(A)]
     assert after.told.step is Step.FIRST_ROUND
 

@@ -352,7 +352,7 @@ def test_a_migration_that_meets_no_trouble() -> None:
     _, told, hold = actions
     assert isinstance(told, SendToCoordinator)
     assert isinstance(told.message, Progress)
-    assert told.message.reason == "The 3 pages that are left travel within 38 ms."
+    assert told.message.reason == "The remaining 3 pages can be sent within 38.0 ms."
     assert hold == SetHolds(VM, E, Hold.ATTEMPT)
 
     paused = here(holds=Hold.ATTEMPT)
@@ -396,7 +396,7 @@ def test_until_the_consent_a_lost_target_costs_nothing(state: State) -> None:
 
     assert isinstance(after, GivenUp)
     assert actions == (SetHolds(VM, E, Hold.NONE), CloseAttempt(A), SendToCoordinator(after.told))
-    assert after.told.reason == "The target was lost: reset"
+    assert after.told.reason == "Lost the target: reset"
 
 
 @pytest.mark.parametrize("state", BEFORE_CONSENT, ids=lambda state: type(state).__name__)
@@ -486,7 +486,7 @@ def test_a_target_that_speaks_out_of_turn_is_left() -> None:
     state, _ = step(Copying(TRIP), PeerSaid(A, StorageOpened(A)), ORDER, here(), 1.0)
 
     assert isinstance(state, GivenUp)
-    assert state.told.reason == "The target said StorageOpened out of turn."
+    assert state.told.reason == "Unexpected message StorageOpened from the target."
 
 
 def test_giving_up_is_told_again_until_the_row_says_so() -> None:
@@ -523,7 +523,7 @@ def test_storage_that_is_busy_ends_the_attempt_and_the_guest_runs_on() -> None:
 
     assert isinstance(state, GivenUp)
     assert state.told.step is Step.PAUSE
-    assert "2 requests to the disk of sql01 were not answered within 5 s" in state.told.reason
+    assert "2 disk requests of sql01 did not complete within 5 s" in state.told.reason
     assert actions[0] == SetHolds(VM, E, Hold.NONE)
 
 
@@ -584,5 +584,5 @@ def test_what_was_refused_is_told_to_the_coordinator() -> None:
 
     note, told = vms.disk_turned(DiskRefused(VM, E, "write"))
 
-    assert "A request (write) was refused" in note.text  # type: ignore[union-attr]
+    assert "Refused a disk request (write)" in note.text  # type: ignore[union-attr]
     assert told == reports.request_refused(VM, E, "write")

@@ -369,7 +369,7 @@ def test_until_the_disks_are_open_a_lost_source_leaves_nothing_behind(state: Sta
     after, actions = step(state, PeerLost(A, "reset"), ORDER, here(), 2.0)
 
     assert isinstance(after, GivenUp)
-    assert after.told.reason == "The source was lost: reset"
+    assert after.told.reason == "Lost the source: reset"
     assert not after.told.is_source
     closed = [CloseStorage(VM, A)] if isinstance(state, Opening | Preparing) else []
     assert [*actions] == [*closed, CloseAttempt(A), DestroyVm(VM), SendToCoordinator(after.told)]
@@ -417,7 +417,7 @@ def test_disks_that_cannot_be_opened_end_it_in_a_sentence() -> None:
 
     assert isinstance(state, GivenUp)
     assert state.told.step is Step.STORAGE
-    assert state.told.reason == "The disks of sql01 could not be opened here: the volume is offline"
+    assert state.told.reason.endswith("disks of sql01: the volume is offline")
     assert SendToPeer(A, Abandoned(A, state.told.reason)) in actions
 
 

@@ -33,5 +33,5 @@ def test_its_decision_carries_the_throttle_and_says_what_it_costs() -> None:
 
     assert isinstance(decision, Another)
     assert decision.throttle == 0.2
-    assert decision.reason.endswith("The guest loses 20 % of its time.")
+    assert decision.reason.endswith("The guest is throttled by 20 %.")
     assert isinstance(AutoConverge().decide(Seen((*rounds, a_round(2, 1000, 1)), 1000)), Stop)

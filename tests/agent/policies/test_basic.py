@@ -12,7 +12,7 @@ def test_pre_copy_ends_when_what_is_left_travels_in_the_allowed_blackout() -> No
     enough = three(a_round(0, 1000, left=50))
 
     for policy in (Windows2008R2(), Downtime(), PostCopyAfter()):
-        assert policy.decide(enough) == Stop("The 50 pages that are left travel within 50 ms.")
+        assert policy.decide(enough) == Stop("The remaining 50 pages can be sent within 50.0 ms.")
 
 
 def test_2008_r2_goes_on_while_too_much_is_left_even_if_it_does_not_shrink() -> None:
@@ -25,7 +25,7 @@ def test_2008_r2_ends_with_its_rounds() -> None:
     decision = Windows2008R2().decide(three(*(a_round(n, 1000, left=900) for n in range(3))))
 
     assert decision == Stop(
-        "All 3 rounds are used up and 900 pages are left, of which 50 travel in 50 ms."
+        "Reached the limit of 3 rounds with 900 pages left; 50 can be sent in 50.0 ms."
     )
 
 
@@ -45,5 +45,5 @@ def test_post_copy_comes_after_its_rounds() -> None:
 
     assert isinstance(PostCopyAfter(2).decide(one), Another)
     assert PostCopyAfter(2).decide(two) == PostCopy(
-        "2 rounds are over and 900 pages are left, of which 45 travel in 50 ms."
+        "Switching to post-copy after 2 rounds with 900 pages left; 45 can be sent in 50.0 ms."
     )

@@ -26,7 +26,7 @@ def test_each_round_is_sent_a_little_faster_than_the_guest_wrote_in_the_one_befo
 def test_a_calm_guest_is_still_sent_at_the_low_rate() -> None:
     decision = Clark().decide(Seen((a_round(0, 50_000, left=100),), 50_000))
 
-    assert decision == Another("The guest wrote 0.4 MB/s.", 100 * MBIT)
+    assert decision == Another("The guest wrote 0.41 MB/s.", 100 * MBIT)
 
 
 def test_it_ends_when_the_rate_would_pass_the_highest_one() -> None:

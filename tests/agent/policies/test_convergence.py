@@ -136,7 +136,7 @@ def test_a_downtime_target_below_the_plateau_ends_only_at_the_bound() -> None:
     trip = ended(migrate(Downtime(), hot(2.0), R, travel=ROUND), Stop)
 
     assert len(trip.rounds) == 200
-    assert "No migration makes more than 200 rounds" in str(trip.end)
+    assert "hard limit of 200 rounds" in str(trip.end)
 
 
 # ---- what brings a fast guest across
@@ -154,7 +154,7 @@ def test_auto_converge_ends_where_nothing_shrinks_and_takes_no_more_than_it_must
     assert most > 1 - 1 / ratio
     assert most <= min(0.99, 1 - 1 / (2 * ratio) + 0.2)
     assert trip.downtime_s <= 0.05
-    assert "travel within 50 ms" in str(trip.end)
+    assert "can be sent within 50.0 ms" in str(trip.end)
 
 
 def test_a_guest_that_keeps_up_is_never_throttled() -> None:

@@ -45,19 +45,19 @@ def raises(error: BaseException) -> Any:
     ids=lambda error: type(error).__name__,
 )
 def test_a_policy_that_breaks_ends_the_attempt_with_a_sentence(error: BaseException) -> None:
-    for seen, when in ((BEFORE, "before the first round"), (AFTER, "after 1 rounds")):
+    for seen, when in ((BEFORE, "before the first round"), (AFTER, "after 1 round")):
         answer = ask(Answers(raises(error)), seen)
 
         assert isinstance(answer, Failed)
-        assert answer.reason.startswith(f"The migration policy 'lab.answers' broke {when}: ")
+        assert answer.reason.startswith(f"The migration policy 'lab.answers' failed {when}: ")
         assert type(error).__name__ in answer.reason
 
 
 @pytest.mark.parametrize(
     ("answer", "wrong"),
     [
-        (None, "NoneType, which is no Another, Stop or PostCopy"),
-        (True, "bool, which"),
+        (None, "NoneType instead of Another, Stop or PostCopy"),
+        (True, "bool instead of"),
         (Stop(""), "Stop without a reason"),
         (Another("go", throttle=1.0), "a throttle of 1, which must be 0 to 0.99"),
         (Another("go", throttle=-0.1), "a throttle of -0.1"),
@@ -87,7 +87,7 @@ def test_a_policy_that_finds_no_end_is_stopped_after_so_many_rounds() -> None:
 
     assert ask(endless, Seen(rounds[:-1], 1000)) == Another("more")
     assert ask(endless, Seen(rounds, 1000)) == Stop(
-        "No migration makes more than 200 rounds, and 900 pages are left."
+        "Reached the hard limit of 200 rounds with 900 pages left."
     )
 
 
@@ -98,7 +98,7 @@ def test_a_policy_that_finds_no_end_is_stopped_after_so_long() -> None:
 
     assert ask(endless, Seen((first,), 1000)) == Another("more")
     assert ask(endless, Seen((first, slow), 1000)) == Stop(
-        "No migration copies for more than 3600 s, and 900 pages are left."
+        "Reached the hard limit of 3600 s of copying with 900 pages left."
     )
 
 

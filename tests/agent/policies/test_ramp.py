@@ -26,5 +26,5 @@ def test_it_ends_as_soon_as_what_is_left_fits_the_grown_target() -> None:
     assert isinstance(Ramp().decide(Seen(stalled, 1000)), Another)
     last = a_round(2, 1000, left=90)
     assert Ramp().decide(Seen((*stalled, last), 1000)) == Stop(
-        "The 90 pages that are left travel within 100 ms."
+        "The remaining 90 pages can be sent within 100 ms."
     )

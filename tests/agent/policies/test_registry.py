@@ -40,13 +40,19 @@ def test_numbers_may_follow_the_name() -> None:
 @pytest.mark.parametrize(
     ("text", "sentence"),
     [
-        ("never", "no migration policy 'never' on this node; there are 2008r2, auto-converge, "),
-        ("ramp:height=3", "'ramp' has no 'height'; it has steps, patience, shrinks."),
-        ("ramp:steps=2.5", "steps of 'ramp' is '2.5'; it must be a whole number."),
+        (
+            "never",
+            "no migration policy 'never' on this node; choose one of 2008r2, auto-converge, ",
+        ),
+        (
+            "ramp:height=3",
+            "'ramp' has no parameter 'height'; its parameters: steps, patience, shrinks.",
+        ),
+        ("ramp:steps=2.5", "steps of 'ramp' is '2.5'; it must be an integer."),
         ("ramp:shrinks=", "shrinks of 'ramp' is ''; it must be a number."),
-        ("2008r2:rounds=3", "'2008r2' has no 'rounds'; it has none."),
-        ("post-copy:rounds=0", "'post-copy:rounds=0' is not possible: rounds is 0"),
-        ("lab.odd:share=7", "'lab.odd:share=7' is not possible: 'share'"),
+        ("2008r2:rounds=3", "'2008r2' has no parameter 'rounds'; its parameters: none."),
+        ("post-copy:rounds=0", "'post-copy:rounds=0': rounds is 0"),
+        ("lab.odd:share=7", "'lab.odd:share=7': 'share'"),
         ("lab.broken", "'lab.broken' cannot be used: it has no end"),
     ],
 )

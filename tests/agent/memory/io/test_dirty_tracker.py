@@ -180,10 +180,10 @@ def test_the_tracker_is_chosen_by_trying_and_says_why() -> None:
     assert choose_tracker("auto", lambda: None)[0] == KERNEL
     name, reason = choose_tracker("kernel", lambda: "Operation not permitted")
     assert name == MAP
-    assert reason.endswith("the kernel cannot track: Operation not permitted.")
+    assert reason.endswith("kernel tracking is unavailable: Operation not permitted.")
     assert choose_tracker("map", lambda: None) == (
         MAP,
-        "Guests mark the pages they write, as the settings ask.",
+        "Guests mark the pages they write, as configured.",
     )
 
 

@@ -24,9 +24,9 @@ def memory() -> Iterator[VmMemory]:
 @pytest.mark.parametrize(
     ("memory_bytes", "error", "sentence"),
     [
-        (0, Refused, "cannot have 0 bytes of memory; give it a multiple of 4096"),
-        (-4096, Refused, "cannot have -4096 bytes"),
-        (4097, Refused, "4097 bytes are not; 8192 would be"),
+        (0, Refused, "size 0: expected a positive multiple of 4096"),
+        (-4096, Refused, "size -4096"),
+        (4097, Refused, "size 4097: .* such as 8192"),
         (1 << 50, NoMemory, "more memory than this machine has free"),
     ],
 )

@@ -61,7 +61,7 @@ def test_pages_go_out_of_huge_ones_and_their_neighbours_stay(memory: VmMemory) -
 def test_a_page_that_the_kernel_only_cleared_is_not_taken_for_missing(memory: VmMemory) -> None:
     out = runs_from_numbers(np.array([5]))
 
-    with held(memory, 100), pytest.raises(OSError, match="page 5 cannot be taken out"):
+    with held(memory, 100), pytest.raises(OSError, match="cannot discard page 5"):
         punch(memory.fd, out, within_s=0.0)
 
     assert holes(memory) == [], "a guest would have read zeros there"

@@ -73,7 +73,7 @@ async def test_words_that_are_not_for_a_migration_end_it() -> None:
     async with talking(heard) as (_, link, running):
         await link.send(Ping(ClusterId("c"), Term(1), 1))
         await asyncio.wait_for(running, PATIENCE_S)
-    assert heard == [PeerLost(A, "it said Ping, which is not for a migration")]
+    assert heard == [PeerLost(A, "it sent Ping, which is not a migration message")]
 
 
 async def test_a_peer_that_reads_nothing_cannot_keep_it_from_ending() -> None:

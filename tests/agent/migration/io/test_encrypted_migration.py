@@ -131,7 +131,7 @@ async def test_a_target_with_another_certificate_does_not_hear_the_token(tmp_pat
         connect = await reserved(here, there)
         false = replace(connect, certificate=Credentials().certificate)
 
-        assert "another certificate" in await refused(here, false)
+        assert "certificate is not" in await refused(here, false)
         await still_moves(here, there, connect)
 
 
@@ -143,7 +143,7 @@ async def test_a_source_with_another_certificate_is_not_let_in(
         own, here.source._credentials = here.source._credentials, Credentials()
 
         await refused(here, connect)
-        assert "another certificate" in capfd.readouterr().err
+        assert "certificate is not" in capfd.readouterr().err
         here.source._credentials = own
         await still_moves(here, there, connect)
 
@@ -172,7 +172,7 @@ async def test_an_encrypted_source_is_not_let_in_where_nobody_expects_one(
         await there.heard(ReserveDone)
 
         await refused(here, encrypted(reserve, plain, here, there)[1])
-        assert "nobody is expected who does" in capfd.readouterr().err
+        assert "no encrypted migration is expected" in capfd.readouterr().err
         await still_moves(here, there, plain)
 
 

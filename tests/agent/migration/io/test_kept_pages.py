@@ -18,7 +18,7 @@ async def test_a_target_that_leaves_while_it_tells_ends_the_attempt_in_a_sentenc
         here.setblocking(False)
         there.sendall(bytes(100))
         there.close()
-        with pytest.raises(PeerUnreachable, match="kept"):
+        with pytest.raises(PeerUnreachable, match="cached page hashes"):
             await kept_pages.hear(here, 64)
 
 

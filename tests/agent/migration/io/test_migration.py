@@ -197,7 +197,7 @@ async def test_a_guest_that_dies_in_the_middle_of_a_round_costs_the_attempt_and_
         assert "killed by SIGKILL" in (await here.heard(VmFailed)).reason
         here.source.send_round(SendRound(A, 1))
         lost = (await here.heard(PeerLost)).reason
-        assert lost.startswith(("the guest's writes cannot be found", "the VM is gone"))
+        assert lost.startswith(("dirty page tracking failed", "the VM no longer exists"))
 
 
 async def test_nobody_there_is_a_lost_peer_that_names_every_network(tmp_path: Path) -> None:
@@ -208,7 +208,7 @@ async def test_nobody_there_is_a_lost_peer_that_names_every_network(tmp_path: Pa
         here.source.connect(replace(order, target=replace(order.target, endpoint=nobody)))
 
         lost = await here.heard(PeerLost)
-        assert lost.reason.startswith("no connection to node2 (migration: ")
+        assert lost.reason.startswith("cannot connect to node2 (migration: ")
 
 
 async def test_closing_while_connecting_leaves_nothing_open(tmp_path: Path) -> None:

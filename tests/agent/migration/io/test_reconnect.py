@@ -244,7 +244,7 @@ async def test_a_target_that_has_given_up_is_not_asked_for_long(lab: Lab) -> Non
 
     lab.here.source.reconnect(Reconnect(A, 0, LAN))
 
-    assert "no such attempt" in (await lab.here.heard(PeerLost)).reason
+    assert "unknown attempt" in (await lab.here.heard(PeerLost)).reason
     await lab.there.vms.destroy(VM)
     assert lab.there.vms.get(VM) is None
 
@@ -287,9 +287,9 @@ def _answer(there: Machine, words: Greeting) -> object:
 @pytest.mark.parametrize(
     ("words", "why"),
     [
-        (replace(GREETING, token="x" * 32, turn=9), "does not know the attempt's token"),
+        (replace(GREETING, token="x" * 32, turn=9), "wrong token"),
         (replace(GREETING, source_incarnation=THERE, turn=9), "epoch or incarnation"),
-        (replace(GREETING, stream=1), "is there already"),
+        (replace(GREETING, stream=1), "is already connected"),
     ],
     ids=["token", "life", "the same turn"],
 )
@@ -309,9 +309,9 @@ async def test_a_stranger_does_not_take_the_place_of_a_source(
 @pytest.mark.parametrize(
     ("words", "why"),
     [
-        (GREETING, "turn 0 of its source is over"),
-        (replace(GREETING, turn=50, round=5), "is not the one that broke off"),
-        (replace(GREETING, turn=50, streams=3), "other streams than it began with"),
+        (GREETING, "generation 0 is stale"),
+        (replace(GREETING, turn=50, round=5), "is not the interrupted round"),
+        (replace(GREETING, turn=50, streams=3), "stream count changed"),
     ],
     ids=["an old turn", "another round", "another number of streams"],
 )

@@ -72,5 +72,5 @@ def test_another_connection_begins_with_what_is_lacking_then() -> None:
 
 
 def test_a_page_that_is_none_of_the_vms_is_refused() -> None:
-    with pytest.raises(BadBatch, match="a VM of 200 pages has not"):
+    with pytest.raises(BadBatch, match="outside the VM's 200 pages"):
         order_of({1}).wanted([VM_PAGES])

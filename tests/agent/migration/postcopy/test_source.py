@@ -180,7 +180,7 @@ def test_pages_travel_before_the_switch_where_the_target_cannot_do_without_them(
         state, actions = step(state, LeaderHeard(), AFTER_ONE, here(), 2.0)
     assert isinstance(state, Pausing)
     assert actions == (SetHolds(VM, ORDER.epoch, Hold.ATTEMPT),)
-    reason = "1 round is over. Not after the switch, but before it: the target says that"
+    reason = "1 round is over. Fell back to pre-copy because the target reported:"
     assert state.switchover.precopy.stop_reason == f"{reason} its kernel cannot."
 
     state, actions = step(state, GuestPaused(VM, 9, 0.001), AFTER_ONE, here(), 2.0)

@@ -66,7 +66,7 @@ def test_an_answer_names_the_pieces_that_did_not_match(doubted: set[int]) -> Non
     assert len(data) == batches.ANSWER_BYTES
     assert batches.decode_answer(data, pages) == sorted(doubted)
     if 7 in doubted:
-        with pytest.raises(BadBatch, match="does not have"):
+        with pytest.raises(BadBatch, match="beyond the end"):
             batches.decode_answer(data, pages - batches.PIECE_PAGES)
 
 
@@ -75,7 +75,7 @@ def test_what_the_guest_wrote_is_left_and_its_neighbours_come_again() -> None:
 
     assert again.numbers().tolist() == [5, 6, 7, 8, 10, 11]
     assert batches.to_send_again(runs((4, 2)), runs((4, 2))).pages == 0
-    with pytest.raises(BadBatch, match="nobody wrote them"):
+    with pytest.raises(BadBatch, match="corrupted in transit"):
         batches.to_send_again(runs((4, 8)), runs((12, 3)))
 
 
@@ -92,23 +92,23 @@ def test_the_end_of_a_round_is_a_header_and_nothing_more() -> None:
 @pytest.mark.parametrize(
     ("fields", "sentence"),
     [
-        ((b"HTTP", batches.VERSION, 1, 7, 0, 1, PAGE_BYTES, 0), "begins with"),
+        ((b"HTTP", batches.VERSION, 1, 7, 0, 1, PAGE_BYTES, 0), "magic"),
         ((batches.MAGIC, 1, 1, 7, 0, 1, PAGE_BYTES, 0), "version 1"),
-        ((batches.MAGIC, batches.VERSION, 10, 7, 0, 1, PAGE_BYTES, 0), "no kind 10"),
-        ((batches.MAGIC, batches.VERSION, Kind.PAGES, 7, 0, 4097, PAGE_BYTES, 0), "4097 runs"),
-        ((batches.MAGIC, batches.VERSION, Kind.PAGES, 7, 0, 2**32 - 1, PAGE_BYTES, 0), "runs"),
-        ((batches.MAGIC, batches.VERSION, Kind.PAGES, 7, 0, 0, PAGE_BYTES, 0), "0 runs"),
+        ((batches.MAGIC, batches.VERSION, 10, 7, 0, 1, PAGE_BYTES, 0), "unknown batch kind 10"),
+        ((batches.MAGIC, batches.VERSION, Kind.PAGES, 7, 0, 4097, PAGE_BYTES, 0), "count 4097"),
+        ((batches.MAGIC, batches.VERSION, Kind.PAGES, 7, 0, 2**32 - 1, PAGE_BYTES, 0), "run count"),
+        ((batches.MAGIC, batches.VERSION, Kind.PAGES, 7, 0, 0, PAGE_BYTES, 0), "run count 0"),
         ((batches.MAGIC, batches.VERSION, Kind.PAGES, 7, 0, 1, 16 * 1024 * 1024 + 1, 0), "payload"),
         ((batches.MAGIC, batches.VERSION, Kind.PAGES, 7, 0, 1, 0, 0), "payload"),
         ((batches.MAGIC, batches.VERSION, Kind.ZERO, 7, 0, 1, PAGE_BYTES, 0), "payload"),
-        ((batches.MAGIC, batches.VERSION, Kind.END, 7, 0, 1, 0, 0), "runs"),
+        ((batches.MAGIC, batches.VERSION, Kind.END, 7, 0, 1, 0, 0), "run count"),
         ((batches.MAGIC, batches.VERSION, Kind.ZSTD, 7, 0, 1, 1024 * 1024 + 1, 0), "payload"),
         ((batches.MAGIC, batches.VERSION, Kind.ZSTD, 7, 0, 1, 0, 0), "payload"),
         ((batches.MAGIC, batches.VERSION, Kind.DELTA, 7, 0, 1, 2**32 - 1, 0), "payload"),
         ((batches.MAGIC, batches.VERSION, Kind.KEPT, 7, 0, 1, 8, 1), "payload"),
-        ((batches.MAGIC, batches.VERSION, Kind.KEPT, 7, 0, 1, 0, 0), "without a checksum"),
-        ((batches.MAGIC, batches.VERSION, Kind.ZERO, 7, 0, 1, 0, 5), "no checksum in its header"),
-        ((batches.MAGIC, batches.VERSION, Kind.END, 7, 0, 0, 0, 5), "no checksum in its header"),
+        ((batches.MAGIC, batches.VERSION, Kind.KEPT, 7, 0, 1, 0, 0), "needs a checksum"),
+        ((batches.MAGIC, batches.VERSION, Kind.ZERO, 7, 0, 1, 0, 5), "not have a checksum"),
+        ((batches.MAGIC, batches.VERSION, Kind.END, 7, 0, 0, 0, 5), "not have a checksum"),
     ],
 )
 def test_a_header_that_breaks_a_bound_is_refused_before_its_body_is_read(
@@ -128,8 +128,8 @@ def test_a_header_that_breaks_a_bound_is_refused_before_its_body_is_read(
         (runs((4, 1), (4, 1)), Kind.PAGES, "overlap"),
         (runs((4, 3), (6, 1)), Kind.ZERO, "overlap"),
         (runs((8, 1), (4, 1)), Kind.PAGES, "ascend"),
-        (runs((4, 0), (6, 1)), Kind.PAGES, "without pages"),
-        (runs((4, 2)), Kind.PAGES, "do not take"),
+        (runs((4, 0), (6, 1)), Kind.PAGES, "empty run"),
+        (runs((4, 2)), Kind.PAGES, "does not match 2 pages"),
         (runs((VM_PAGES, 1)), Kind.KEPT, "the VM has 64"),
     ],
 )
@@ -160,7 +160,7 @@ def test_no_batch_makes_the_receiver_decode_more_than_fits_its_buffer(kind: Kind
 def test_what_is_packed_is_never_longer_than_its_pages() -> None:
     header = Header(Kind.ZSTD, ATTEMPT, 0, 1, 2 * PAGE_BYTES + 1, 1)
 
-    with pytest.raises(BadBatch, match="more than 2 pages"):
+    with pytest.raises(BadBatch, match="exceeds the raw size of 2 pages"):
         decode_runs(header, struct.pack("<II", 3, 2), VM_PAGES)
 
 

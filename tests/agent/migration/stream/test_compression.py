@@ -78,7 +78,7 @@ def test_one_packer_serves_many_batches_and_levels() -> None:
 
 @pytest.mark.parametrize("pages", [15, 17])
 def test_a_frame_of_other_pages_than_announced_is_refused(pages: int) -> None:
-    with pytest.raises(BadBatch, match=f"for {pages} pages"):
+    with pytest.raises(BadBatch, match=f"does not match {pages} pages"):
         Unpacker().unpack(memoryview(pack(text_pages(16))), pages)
 
 

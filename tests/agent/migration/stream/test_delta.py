@@ -106,17 +106,17 @@ def payload(counts: list[int], places: list[int], masks: list[int], content: byt
 
 
 BAD = {
-    "nothing at all": (payload([], [], [], b""), "early"),
-    "a list that ends": (payload([3, 0], [1, 2], [], b""), "early"),
-    "no masks": (payload([1, 0], [1], [], b""), "early"),
+    "nothing at all": (payload([], [], [], b""), "truncated"),
+    "a list that ends": (payload([3, 0], [1, 2], [], b""), "truncated"),
+    "no masks": (payload([1, 0], [1], [], b""), "truncated"),
     "more words than a page has": (payload([513, 0], [0] * 513, [1] * 513, b"x" * 513), "513"),
     "a word outside the page": (payload([1, 0], [512], [1], b"x"), "word 512"),
     "a word twice": (payload([2, 0], [5, 5], [1, 1], b"xy"), "ascend"),
     "words that descend": (payload([2, 0], [6, 5], [1, 1], b"xy"), "ascend"),
-    "a word without a byte": (payload([1, 0], [6], [0], b""), "without"),
-    "a byte too few": (payload([1, 0], [6], [3], b"x"), "2 bytes, and 1"),
-    "a byte too many": (payload([1, 0], [6], [3], b"xyz"), "2 bytes, and 3"),
-    "bytes behind no change": (payload([0, 0], [], [], b"x"), "behind"),
+    "a word without a byte": (payload([1, 0], [6], [0], b""), "empty mask"),
+    "a byte too few": (payload([1, 0], [6], [3], b"x"), "2 bytes, but .* 1"),
+    "a byte too many": (payload([1, 0], [6], [3], b"xyz"), "2 bytes, but .* 3"),
+    "bytes behind no change": (payload([0, 0], [], [], b"x"), "trailing"),
 }
 
 

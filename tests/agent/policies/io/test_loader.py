@@ -28,12 +28,12 @@ BAD = {
     "class (": "cannot be used: line 1: ",
     "import no_such_thing": "cannot be used: line 1: ModuleNotFoundError: No module named",
     "raise SystemExit(3)": "cannot be used: line 1: SystemExit: 3",
-    "x = 1": "defines no policy: a class that derives from agent.policies.Policy",
+    "x = 1": "defines no policy: expected a subclass of agent.policies.Policy",
     "from agent.policies import Policy": "defines no policy",
-    GOOD.replace("lab.two-rounds", "two"): "the name of TwoRounds is 'two'; it must have a dot",
-    GOOD.replace("lab.two-rounds", "a.b:c"): "the name of TwoRounds is 'a.b:c'; it must have",
+    GOOD.replace("lab.two-rounds", "two"): "the name of TwoRounds is 'two'; it must contain a dot",
+    GOOD.replace("lab.two-rounds", "a.b:c"): "the name of TwoRounds is 'a.b:c'; it must contain",
     GOOD.replace('    name = "lab.two-rounds"', ""): "the name of TwoRounds is None",
-    GOOD.replace(" = 2", ""): "TwoRounds cannot be made without numbers: TypeError",
+    GOOD.replace(" = 2", ""): "TwoRounds cannot be created with default parameters: TypeError",
 }
 
 
@@ -64,7 +64,7 @@ def test_a_bad_file_is_refused_in_one_sentence(tmp_path: Path, text: str, senten
 def test_a_file_that_is_not_there_and_a_name_that_is_taken_are_refused(tmp_path: Path) -> None:
     twice = [written(tmp_path, GOOD, "one.py"), written(tmp_path, GOOD, "two.py")]
 
-    with pytest.raises(Refused, match=r"there is a policy 'lab\.two-rounds' already"):
+    with pytest.raises(Refused, match=r"named 'lab\.two-rounds' already exists"):
         with_plug_ins(twice)
     with pytest.raises(Refused, match=r"cannot be read: No such file"):
         policies_in(tmp_path / "none.py")
@@ -93,7 +93,7 @@ def test_a_package_that_cannot_be_used_costs_no_more_than_its_own_policy(
     assert "cannot be used: package_of_policies:Gone cannot be loaded: " in str(
         shelf.why_not("lab.gone")
     )
-    assert "is no class that derives from" in str(shelf.why_not("lab.none"))
+    assert "is not a subclass of" in str(shelf.why_not("lab.none"))
 
 
 def test_a_node_that_is_told_of_a_bad_file_says_so_and_shows_no_traceback(tmp_path: Path) -> None:

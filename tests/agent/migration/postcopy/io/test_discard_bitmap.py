@@ -47,4 +47,4 @@ async def test_of_a_vm_that_is_gone_nothing_is_named_and_the_core_hears_why(tmp_
 
         here.source.name_again(A)
 
-        assert "gone from the source" in (await here.heard(PeerLost)).reason
+        assert "no longer exists on the source" in (await here.heard(PeerLost)).reason

@@ -139,7 +139,7 @@ async def test_a_guest_that_runs_is_not_written_over_by_what_was_late(tmp_path: 
         with socket.create_connection((there.address, there.target.port)) as sock:
             sock.sendall(encode_frame(GREETING))
             sock.sendall(batch(page=0, kind=wire.Kind.LATE) + batch(flip=0))
-            while "begins with" not in (await there.heard(PullBroke)).reason:
+            while "magic" not in (await there.heard(PullBroke)).reason:
                 pass  # that was the end of the source's own connection
 
         assert pages(there)[0, 0] >= before[0], "its registers go on from where they were"

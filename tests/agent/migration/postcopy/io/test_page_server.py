@@ -48,4 +48,4 @@ def test_a_target_that_gives_up_under_a_batch_is_heard_before_its_connection_bre
             there.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, AT_ONCE)
             there.close()
 
-            assert serving.result(20) == (Ending.OVER, "the target gave up: no room")
+            assert serving.result(20) == (Ending.OVER, "the target aborted: no room")

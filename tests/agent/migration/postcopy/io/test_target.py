@@ -272,7 +272,7 @@ async def test_a_source_hears_that_a_target_gave_up(tmp_path: Path) -> None:
 
         while not (broke := await here.heard(PullBroke)).is_over:
             pass
-        assert "gave up" in broke.reason
+        assert "aborted" in broke.reason
 
 
 async def test_an_idle_vm_gets_its_pages_without_a_worker(tmp_path: Path) -> None:
@@ -313,7 +313,7 @@ async def test_a_guest_that_cannot_be_held_at_a_missing_page_does_not_come(tmp_p
         there.target.count_missing(A)
 
         counted = await there.heard(MissingCounted)
-        assert "cannot hold a guest" in counted.reason
+        assert "cannot block a guest" in counted.reason
         assert (counted.pages, counted.is_whole) == (0, True)
         assert not there.vms[VM].lacks_pages, "its pages come before the switch"
         if taken is not None:
@@ -349,8 +349,8 @@ LIES = {
     "a number that was changed": (batch(flip=wire.HEADER_BYTES), "checksum"),
     "a page behind the last": (batch(page=64 << 20), "the VM has"),
     "another attempt": (batch(AttemptId(8)), "pages of attempt 8"),
-    "no batch": (b"\x00" * wire.HEADER_BYTES, "begins with"),
-    "an end in the middle": (batch()[:-5], "ended it"),
+    "no batch": (b"\x00" * wire.HEADER_BYTES, "magic"),
+    "an end in the middle": (batch()[:-5], "closed by the peer"),
 }
 
 

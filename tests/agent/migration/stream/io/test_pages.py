@@ -216,7 +216,7 @@ def test_what_the_guest_writes_on_the_way_is_left_and_its_neighbours_come_again(
 
 def test_what_changed_on_the_way_although_nobody_wrote_it_ends_the_round() -> None:
     with written_on_the_way([5], [300]) as (_, sending):
-        with pytest.raises(BadBatch, match="nobody wrote them"):
+        with pytest.raises(BadBatch, match="corrupted in transit"):
             sending.result()
 
 

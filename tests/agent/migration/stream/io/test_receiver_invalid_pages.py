@@ -33,9 +33,9 @@ from tests.agent.migration.stream.io.page_ground import ATTEMPT, PATIENCE_S, bat
         (batch(Kind.PAGES, 7, 0, 16, 1), "the VM has 16"),
         (batch(Kind.ZERO, 7, 0, 15, 2), "the VM has 16"),
         (batch(Kind.ZERO, 7, 0, 0, 9) + batch(Kind.ZERO, 7, 0, 7, 9), "more pages than the VM"),
-        (struct.pack("<4sHHQIIIQ", MAGIC, VERSION, 1, 7, 0, 2**31, 4096, 0), "runs"),
-        (b"GET / HTTP/1.1\r\nHost: node2\r\nAccept: a\r\n\r\n", "begins with"),
-        (batch(Kind.ZSTD, 7, 0, 0, 1, payload_bytes=100), "cannot be unpacked"),
+        (struct.pack("<4sHHQIIIQ", MAGIC, VERSION, 1, 7, 0, 2**31, 4096, 0), "run count"),
+        (b"GET / HTTP/1.1\r\nHost: node2\r\nAccept: a\r\n\r\n", "magic"),
+        (batch(Kind.ZSTD, 7, 0, 0, 1, payload_bytes=100), "cannot decompress"),
         (batch(Kind.DELTA, 7, 0, 0, 1, payload_bytes=100), ""),
         (batch(Kind.KEPT, 7, 0, 0, 1, checksum=5), "KEPT"),
     ],
@@ -100,7 +100,7 @@ def test_a_source_whose_sums_are_never_right_ends_the_stream() -> None:
 
         error = failure(arrivals)
         assert isinstance(error, BadBatch)
-        assert "more pages with a wrong checksum than" in str(error)
+        assert "more checksum mismatches than" in str(error)
 
 
 @settings(max_examples=40, deadline=None, suppress_health_check=[HealthCheck.too_slow])

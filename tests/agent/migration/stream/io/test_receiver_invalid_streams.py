@@ -51,14 +51,14 @@ FULL = header(Kind.PAGES, 0, 1, VM_PAGES * PAGE_BYTES, 0) + one(0, VM_PAGES)
 @pytest.mark.parametrize(
     ("said", "sentence"),
     [
-        (header(Kind.PAGES, 0, 1, 2 * PAGE_BYTES, 0) + one(0, 1), "do not take"),
+        (header(Kind.PAGES, 0, 1, 2 * PAGE_BYTES, 0) + one(0, 1), "does not match 1 page"),
         (header(Kind.PAGES, 0, 1, PAGE_BYTES, 0) + one(VM_PAGES, 1), "the VM has 16"),
         (header(Kind.PAGES, 0, 1, PAGE_BYTES, 9) + one(0, 1) + bytes(PAGE_BYTES), "checksum"),
-        (header(Kind.ZSTD, 0, 1, 20, 0) + one(0, 1) + bomb(1 << 24)[:20], "a frame of"),
-        (header(Kind.PAGES, 1, 1, PAGE_BYTES, 0) + one(0, 1), "round 1 in round 0"),
-        (FULL + bytes(VM_PAGES * PAGE_BYTES - 60_000), "ended it"),
+        (header(Kind.ZSTD, 0, 1, 20, 0) + one(0, 1) + bomb(1 << 24)[:20], "zstd frame of"),
+        (header(Kind.PAGES, 1, 1, PAGE_BYTES, 0) + one(0, 1), "round 1 during round 0"),
+        (FULL + bytes(VM_PAGES * PAGE_BYTES - 60_000), "closed by the peer"),
         (header(Kind.ZERO, 0, 1, 0, 0) + one(0, VM_PAGES) + FULL, "more pages than the VM"),
-        (header(Kind.END, 0, 0, 0, 0) * 2, "round 0 in round 1"),
+        (header(Kind.END, 0, 0, 0, 0) * 2, "round 0 during round 1"),
     ],
 )
 def test_a_lie_is_named(said: bytes, sentence: str) -> None:

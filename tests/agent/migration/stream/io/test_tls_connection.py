@@ -77,7 +77,7 @@ def test_pages_leave_from_a_file_and_from_where_they_lie_apart() -> None:
 def test_silence_ends_a_transfer_and_not_a_wait_between_rounds(ends: tuple[Stream, Stream]) -> None:
     here, there = ends
     began_s = time.monotonic()
-    with pytest.raises(PeerUnreachable, match=r"no byte moved .* for 0\.3 s"):
+    with pytest.raises(PeerUnreachable, match=r"no progress for 0\.3 s"):
         there.receive_into(memoryview(bytearray(100)))
     assert SILENCE_S * 0.9 <= time.monotonic() - began_s < PATIENCE_S
 
@@ -103,7 +103,7 @@ def test_what_came_with_the_last_read_is_not_waited_for(ends: tuple[Stream, Stre
 
 
 def test_a_peer_that_reads_nothing_is_not_waited_for(ends: tuple[Stream, Stream]) -> None:
-    with pytest.raises(PeerUnreachable, match="no byte moved"):
+    with pytest.raises(PeerUnreachable, match="no progress"):
         ends[0].send(bytes(64 << 20))
 
 
@@ -132,7 +132,7 @@ def test_bytes_that_were_changed_on_their_way_break_the_stream(ends: tuple[Strea
         sealed = bytearray(here.session.encrypt(b"pages"))
         sealed[-1] ^= 1
         super(EncryptedSocket, here).sendall(sealed)
-        with pytest.raises(PeerUnreachable, match="a stream of pages broke"):
+        with pytest.raises(PeerUnreachable, match="a page stream broke"):
             stream.receive_into(memoryview(bytearray(5)))
 
 
