@@ -217,7 +217,7 @@ def test_a_lost_source_costs_the_vm_and_it_is_said_how_much_was_missing(
     assert isinstance(lose, LoseVm)
     assert (lose.vm, lose.epoch) == (VM, Epoch(5))
     assert lose.reason.startswith("Lost the source with 7 pages still missing (")
-    assert lose.reason.endswith(f"The memory of {VM} is gone.")
+    assert lose.reason.endswith(f"The memory of {VM} is lost.")
     assert isinstance(told, SendToCoordinator)
     assert isinstance(told.message, Ended)
 
