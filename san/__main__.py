@@ -1,4 +1,4 @@
-"""The shared disks: `python -m san --state-dir DIR --portal ADDR:PORT --lun NAME=SIZE ...`."""
+"""SAN entry point: `python -m san --state-dir DIR --portal ADDR:PORT --lun NAME=SIZE ...`."""
 
 import argparse
 import logging
@@ -18,7 +18,7 @@ EXAMPLES = """examples:
   python -m san --state-dir /tmp/san --portal 127.20.1.200:0 --portal 127.20.2.200:0 \\
       --lun witness=512MiB --lun data=8GiB --chap-file /tmp/chap.json
 
-The file of CHAP is JSON of mode 0600: {"name": ..., "secret": ...}, for mutual CHAP also
+The CHAP file is JSON with mode 0600: {"name": ..., "secret": ...}. For mutual CHAP, add
 "mutual_name" and "mutual_secret". LUNs are numbered from 0 in the order of the options.
 """
 BLOCK_BYTES = 512
@@ -31,24 +31,38 @@ def options() -> argparse.Namespace:
         epilog=EXAMPLES,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    parser.add_argument("--name", default="san", help="name of this program in logs")
-    parser.add_argument("--state-dir", required=True, type=Path, help="its own folder")
-    parser.add_argument("--target", default=TARGET_NAME, help=f"iSCSI name ({TARGET_NAME})")
+    parser.add_argument("--name", default="san", help="process name in logs")
     parser.add_argument(
-        "--portal", action="append", required=True, metavar="ADDR:PORT", help="port 0: any"
+        "--state-dir", required=True, type=Path, help="directory for LUN files and other state"
     )
     parser.add_argument(
-        "--lun", action="append", required=True, metavar="NAME=SIZE", help="one for each disk"
+        "--target", default=TARGET_NAME, help=f"iSCSI target name (default: {TARGET_NAME})"
     )
-    parser.add_argument("--chap-file", type=Path, help="who may log in; without it, anybody")
-    parser.add_argument("--ready-fd", type=int, help="where to say that it is ready")
+    parser.add_argument(
+        "--portal",
+        action="append",
+        required=True,
+        metavar="ADDR:PORT",
+        help="address to listen on; port 0 picks a free port",
+    )
+    parser.add_argument(
+        "--lun",
+        action="append",
+        required=True,
+        metavar="NAME=SIZE",
+        help="disk to serve; repeat for each disk",
+    )
+    parser.add_argument(
+        "--chap-file", type=Path, help="CHAP credentials file (default: no authentication)"
+    )
+    parser.add_argument("--ready-fd", type=int, help="file descriptor to write the ready line to")
     chosen = parser.parse_args()
     try:
         chosen.portals = [_portal(text) for text in chosen.portal]
         luns = [_lun(text) for text in chosen.lun]
         chosen.luns = dict(luns)
         if len(chosen.luns) < len(luns):
-            raise ValueError("two LUNs have the same name: each needs its own")
+            raise ValueError("two LUNs have the same name: LUN names must be unique")
     except (ValueError, ClusterError) as error:
         parser.error(str(error))
     return chosen
@@ -57,17 +71,19 @@ def options() -> argparse.Namespace:
 def _portal(text: str) -> tuple[str, int]:
     host, _, port = text.rpartition(":")
     if not host or not (port.isascii() and port.isdigit() and int(port) <= 65535):
-        raise ValueError(f"{text!r} is no portal: ADDR:PORT is, with a port up to 65535")
+        raise ValueError(f"invalid portal {text!r}: expected ADDR:PORT with a port up to 65535")
     return host.strip("[]"), int(port)
 
 
 def _lun(text: str) -> tuple[str, int]:
     found = re.fullmatch(r"([A-Za-z0-9][A-Za-z0-9._-]{0,62})[=:](.+)", text)
     if found is None:
-        raise ValueError(f"{text!r} is no LUN: NAME=SIZE is, such as data=1GiB")
+        raise ValueError(f"invalid LUN {text!r}: expected NAME=SIZE, such as data=1GiB")
     size_bytes = int(found[2]) if found[2].isdigit() else parse_size(found[2])
     if size_bytes < BLOCK_BYTES or size_bytes % BLOCK_BYTES:
-        raise ValueError(f"{text!r}: a LUN has whole blocks of {BLOCK_BYTES} bytes, at least one")
+        raise ValueError(
+            f"invalid LUN {text!r}: the size must be a positive multiple of {BLOCK_BYTES} bytes"
+        )
     return found[1], size_bytes
 
 
@@ -78,7 +94,7 @@ def main() -> int:
         wrapper_class=structlog.make_filtering_bound_logger(logging.INFO),
     )
     os.umask(0o077)
-    # Read by numpy when it is imported: nothing is multiplied here, and idle threads cost memory.
+    # numpy reads this on import. The SAN does no linear algebra, and idle threads cost memory.
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     from san.io.program import run
 

@@ -1,4 +1,4 @@
-"""What the target wants done."""
+"""Actions that the target's state machine returns for the I/O layer to execute."""
 
 from dataclasses import dataclass
 from typing import TypeAlias
@@ -17,7 +17,7 @@ class Send:
 
 @dataclass(frozen=True, slots=True)
 class SendData:
-    """Neighbouring pieces of one read, to leave in one write."""
+    """Send consecutive Data-In PDUs of one read in a single socket write."""
 
     connection: int
     pdus: tuple[DataIn, ...]
@@ -25,7 +25,7 @@ class SendData:
 
 @dataclass(frozen=True, slots=True)
 class Begin:
-    """The full feature phase: everything after what was sent so far has these digests."""
+    """Enter the full feature phase: all later PDUs use these digest settings."""
 
     connection: int
     header_digest: bool
@@ -35,7 +35,7 @@ class Begin:
 
 @dataclass(frozen=True, slots=True)
 class Close:
-    """End the connection once everything before has left."""
+    """Close the connection after sending all queued PDUs."""
 
     connection: int
     reason: str
@@ -43,7 +43,7 @@ class Close:
 
 @dataclass(frozen=True, slots=True)
 class CarryOut:
-    """Do this with the medium and say how it went, even if whoever asked for it is gone."""
+    """Run an operation on the medium and report the result, even if the initiator has gone."""
 
     work: int
     connection: int
@@ -54,7 +54,7 @@ class CarryOut:
 
 @dataclass(frozen=True, slots=True)
 class Tell:
-    """A line for people: `what` in kebab-case."""
+    """Write a log entry. `what` is the event name in kebab-case."""
 
     what: str
     about: tuple[tuple[str, object], ...]

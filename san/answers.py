@@ -1,4 +1,4 @@
-"""How a command ends at once, or what must be done before it may end."""
+"""Command outcomes: an immediate result, or operations that must run first."""
 
 from dataclasses import dataclass
 
@@ -11,7 +11,7 @@ from san.medium import Deed
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """The end of a command; `sense` is set with CHECK CONDITION only."""
+    """The result of a command. `sense` is set only with CHECK CONDITION."""
 
     status: Status
     data: Buffer = b""
@@ -20,7 +20,7 @@ class Answer:
 
 @dataclass(frozen=True, slots=True)
 class Work:
-    """Deeds to be done one after the other; when all are, `answer` is sent."""
+    """Operations to run in order. `answer` is sent when all have succeeded."""
 
     deeds: tuple[Deed, ...]
     answer: Answer
@@ -31,5 +31,5 @@ def check_condition(sense: Sense) -> Answer:
 
 
 def refusal(error: IllegalRequest) -> Answer:
-    """To a command block that cannot be understood."""
+    """Return the CHECK CONDITION result for an invalid CDB."""
     return check_condition(error.sense)

@@ -1,4 +1,4 @@
-"""Unit attentions: what each nexus must be told before its next command is done (SAM-5, 5.14)."""
+"""Unit attentions: conditions reported to a nexus before its next command runs (SAM-5, 5.14)."""
 
 from protocol.scsi.sense import NEXUS_LOSS, POWER_ON, UNIT_RESET, Sense
 from san.nexus import Nexus
@@ -7,14 +7,14 @@ RESETS = (POWER_ON, UNIT_RESET)
 
 
 class Attentions:
-    """A queue per nexus; the same attention waits only once."""
+    """A queue of unit attentions for each nexus, without duplicates."""
 
     def __init__(self) -> None:
         self._waiting: dict[Nexus, list[Sense]] = {}
         self._known: set[Nexus] = set()
 
     def arrived(self, nexus: Nexus) -> None:
-        """The first time it is told that the unit was switched on, later that it was away."""
+        """Queue POWER ON for a new nexus, or I_T NEXUS LOSS for one that has logged in before."""
         self.add(nexus, NEXUS_LOSS if nexus in self._known else POWER_ON)
         self._known.add(nexus)
 
@@ -22,7 +22,7 @@ class Attentions:
         return tuple(sorted(self._known, key=repr))
 
     def add(self, nexus: Nexus, sense: Sense) -> None:
-        """A reset makes what waited before it pointless."""
+        """Queue a unit attention. A reset supersedes those already queued."""
         waiting = self._waiting.setdefault(nexus, [])
         if sense in RESETS:
             waiting.clear()
@@ -33,7 +33,7 @@ class Attentions:
         return bool(self._waiting) and nexus in self._waiting
 
     def take(self, nexus: Nexus) -> Sense | None:
-        """The oldest; it has then been told."""
+        """Remove and return the oldest unit attention, if any."""
         waiting = self._waiting.get(nexus)
         if not waiting:
             return None

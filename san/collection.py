@@ -1,7 +1,8 @@
-"""The data of one write on their way in: with the command, unsolicited, and as R2Ts asked for.
+"""Reassembly of one write's data: immediate, unsolicited and solicited by R2T.
 
-Each part lands in a buffer of its own and stays there until the medium has it. Pieces come in
-order (DataPDUInOrder and DataSequenceInOrder are always agreed), so what has come is one number.
+Each burst is received into a separate buffer, which is kept until the medium has written it. PDUs
+arrive in order (DataPDUInOrder and DataSequenceInOrder are always negotiated), so one counter
+tracks a burst's progress.
 """
 
 from dataclasses import dataclass
@@ -14,12 +15,12 @@ from protocol.iscsi.requests import NO_TAG, DataOut
 
 
 class LostData(IscsiError):
-    """A piece before this one never came: the command fails, the connection goes on."""
+    """An earlier Data-Out PDU is missing. The command fails, but the connection stays open."""
 
 
 @dataclass(slots=True)
 class Burst:
-    """A part of the data that comes without further asking."""
+    """One Data-Out sequence, either unsolicited or in response to an R2T."""
 
     offset: int
     data: memoryview
@@ -33,7 +34,7 @@ class Burst:
 
 @dataclass(frozen=True, slots=True)
 class Wanted:
-    """An R2T that is to be sent."""
+    """The parameters of an R2T to send."""
 
     transfer_tag: int
     sequence: int
@@ -42,7 +43,7 @@ class Wanted:
 
 
 class Collection:
-    """`wanted_bytes` of data for a write, for which the initiator has announced so many."""
+    """Collects `wanted_bytes` for a write whose initiator announced `announced_bytes`."""
 
     def __init__(
         self, wanted_bytes: int, announced_bytes: int, agreed: Agreed, data: Buffer, final: bool
@@ -50,20 +51,20 @@ class Collection:
         self.wanted_bytes = wanted_bytes
         self._agreed = agreed
         self._chunks: list[memoryview] = [memoryview(data)] if len(data) else []
-        self._asked = len(data)  # up to here data came or were asked for
+        self._asked = len(data)  # end of the data received or requested
         self._bursts: dict[int, Burst] = {}
         self._sequence = 0
         limit = min(agreed.first_burst_bytes_max, announced_bytes)
         if len(data) > limit:
-            raise BadPdu(f"{len(data)} bytes came with the command, {limit} may come unasked")
+            raise BadPdu(f"{len(data)} bytes of immediate data exceed the limit of {limit}")
         if not final:
             if agreed.initial_r2t:
-                raise BadPdu("more data are announced unasked, and none may come")
+                raise BadPdu("the command announces unsolicited data, but InitialR2T is set")
             self._bursts[NO_TAG] = Burst(len(data), fresh(limit - len(data)))
 
     @property
     def is_unsolicited_open(self) -> bool:
-        """Whether the initiator is still sending what nobody has asked for."""
+        """Whether the initiator is still sending unsolicited data."""
         return NO_TAG in self._bursts
 
     @property
@@ -72,11 +73,11 @@ class Collection:
 
     @property
     def requests(self) -> int:
-        """How many R2Ts were sent."""
+        """The number of R2Ts sent."""
         return self._sequence
 
     def buffers(self) -> tuple[memoryview, ...]:
-        """What came, as far as it is wanted."""
+        """Return the received data, truncated to `wanted_bytes`."""
         rest, found = self.wanted_bytes, []
         for chunk in self._chunks:
             if rest <= 0:
@@ -86,37 +87,39 @@ class Collection:
         return tuple(found)
 
     def place(self, transfer_tag: int, offset: int, length: int) -> memoryview | None:
-        """Where the next piece belongs; None where none is due."""
+        """Return the receive buffer for a Data-Out PDU, or None if the PDU is unexpected."""
         burst = self._bursts.get(transfer_tag)
         if burst is None or offset != burst.offset + burst.came or length > burst.missing:
             return None
         return burst.data[burst.came : burst.came + length]
 
     def take(self, pdu: DataOut) -> None:
-        """A piece has arrived, in its place. Raises `BadPdu`, or `LostData`."""
+        """Accept a Data-Out PDU. Raises `BadPdu` or `LostData`."""
         burst = self._bursts.get(pdu.transfer_tag)
         if burst is None:
-            raise BadPdu(f"data for transfer {pdu.transfer_tag:#x}, which nobody has asked for")
+            raise BadPdu(f"data for unknown transfer tag {pdu.transfer_tag:#x}")
         if pdu.data_sn != burst.sequence:
-            raise LostData(f"piece {pdu.data_sn} of data, where {burst.sequence} is due")
+            raise LostData(f"received DataSN {pdu.data_sn}, expected {burst.sequence}")
         if pdu.offset != burst.offset + burst.came or len(pdu.data) > burst.missing:
-            raise BadPdu(f"{len(pdu.data)} bytes at {pdu.offset}, out of turn or too many")
+            raise BadPdu(
+                f"{len(pdu.data)} bytes at offset {pdu.offset} are out of order or exceed the burst"
+            )
         place = burst.data[burst.came : burst.came + len(pdu.data)]
         if not (isinstance(pdu.data, memoryview) and pdu.data.obj is burst.data.obj):
-            place[:] = pdu.data  # it came some other way than into the place that was given out
+            place[:] = pdu.data  # not received directly into the burst's buffer
         burst.came += len(pdu.data)
         burst.sequence += 1
         if pdu.final:
             if burst.missing and pdu.transfer_tag != NO_TAG:
-                raise BadPdu(f"a sequence ends {burst.missing} bytes early")
+                raise BadPdu(f"a data sequence ended {burst.missing} bytes early")
             del self._bursts[pdu.transfer_tag]
             self._chunks.append(burst.data[: burst.came])
             self._asked = max(self._asked, burst.offset + burst.came)
         elif not burst.missing:
-            raise BadPdu("a sequence has all its bytes and does not end")
+            raise BadPdu("a data sequence is complete but lacks the final bit")
 
     def next_request(self, transfer_tag: int) -> Wanted | None:
-        """What to ask for next under this new tag; None while enough is on its way."""
+        """Return the next R2T for this new tag, or None if none can be sent now."""
         if (
             self.is_unsolicited_open
             or self._asked >= self.wanted_bytes

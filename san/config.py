@@ -1,4 +1,4 @@
-"""What the target is told at its start."""
+"""Target configuration."""
 
 from dataclasses import dataclass, field
 
@@ -7,13 +7,14 @@ from protocol.iscsi.negotiation import Wishes
 
 TARGET_NAME = "iqn.2012-09.lab.hvlab:san"
 PORTAL_GROUP = 1
-"""All portals are one group, so that a session may be taken over through any of them: whoever logs
-in with the same ISID ends the old session's tasks, on whichever portal those came."""
+"""All portals are in one group, so a session can be reinstated through any of them: a login with
+the same ISID aborts the old session's tasks, whichever portal they came through.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Chap:
-    """Who may log in, and (for mutual CHAP) who this target says it is."""
+    """Credentials of the allowed initiators and, for mutual CHAP, of the target."""
 
     initiators: tuple[Credentials, ...]
     target: Credentials | None = None
@@ -24,7 +25,10 @@ class Chap:
 
 @dataclass(frozen=True, slots=True)
 class TargetConfig:
-    """`queue_depth` commands per session; an idle initiator is pinged after `ping_after_s`."""
+    """Target settings.
+
+    `queue_depth` is per session; idle initiators are pinged after `ping_after_s`.
+    """
 
     name: str = TARGET_NAME
     alias: str = "hvlab san"
@@ -36,4 +40,4 @@ class TargetConfig:
     ping_after_s: float = 10.0
     ping_wait_s: float = 10.0
     collected_bytes_max: int = 32 << 20
-    """Bytes of writes that a session may have asked for and not finished; others wait."""
+    """Limit on a session's solicited, unfinished write data. Further writes wait."""

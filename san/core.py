@@ -1,4 +1,4 @@
-"""The target behind one door: connections, sessions, tasks and units."""
+"""The iSCSI target's state machine: connections, sessions, tasks and logical units."""
 
 from dataclasses import dataclass, replace
 
@@ -34,7 +34,7 @@ ANY_ADDRESS = ("0.0.0.0:", "[::]:")
 
 @dataclass(slots=True)
 class Connection:
-    """One connection: a login, or the session that came of it."""
+    """One connection, either logging in or carrying a session."""
 
     number: int
     address: str
@@ -43,11 +43,11 @@ class Connection:
     heard_at: float
     pinged_at: float | None = None
     session: Session | None = None
-    result: LoggedIn | None = None  # set from the last login request on
+    result: LoggedIn | None = None  # set once the last login request is accepted
 
 
 class Core:
-    """Feed it events, carry out the actions in their order."""
+    """The target's state machine. The caller must execute the actions of `handle` in order."""
 
     def __init__(self, config: TargetConfig, units: Units, portals: tuple[str, ...]) -> None:
         self.config = config
@@ -59,7 +59,7 @@ class Core:
         self._sessions: dict[Nexus, Session] = {}
         self._tsih = 0
 
-    # ---- the door
+    # ---- entry points
 
     def handle(self, event: Event, now: float) -> list[Action]:
         match event:
@@ -73,7 +73,7 @@ class Core:
                 login = Login(self.config, challenge)
                 self._connections[number] = Connection(number, address, login, now, now)
             case ConnectionLost(number):
-                self._lost(number, "the connection broke")
+                self._lost(number, "the connection was lost")
             case BytesBroke(number, error):
                 self._broke(number, error)
             case TimePassed():
@@ -83,7 +83,7 @@ class Core:
         return actions
 
     def place(self, number: int, header: Buffer, length: int) -> memoryview | None:
-        """Where the data behind this header belong; changes nothing."""
+        """Return the receive buffer for this header's data segment, if any. Changes no state."""
         connection = self._connections.get(number)
         if header[0] & 0x3F != _DATA_OUT or connection is None or connection.session is None:
             return None
@@ -93,12 +93,12 @@ class Core:
 
     @property
     def sessions(self) -> list[tuple[int, str]]:
-        """Connection and initiator of each session."""
+        """The connection number and initiator name of each session."""
         return [(session.connection, nexus.initiator) for nexus, session in self._sessions.items()]
 
     @property
     def is_idle(self) -> bool:
-        """Whether no task is left that the medium works for."""
+        """Whether no task is outstanding."""
         return len(self._tasks) == 0
 
     # ---- connections
@@ -106,7 +106,7 @@ class Core:
     def _arrived(self, number: int, pdu: Pdu, now: float) -> None:
         connection = self._connections.get(number)
         if connection is None:
-            return  # closed while the PDU was on its way
+            return  # closed while the PDU was in flight
         connection.heard_at = now
         connection.pinged_at = None
         session = connection.session
@@ -151,10 +151,10 @@ class Core:
             session = connection.session
             if session is None:
                 if now - connection.opened_at > config.login_s and connection.result is None:
-                    self._lost(connection.number, "the login took too long")
+                    self._lost(connection.number, "the login timed out")
             elif connection.pinged_at is not None:
                 if now - connection.pinged_at > config.ping_wait_s:
-                    self._lost(connection.number, "the initiator does not answer")
+                    self._lost(connection.number, "the initiator did not answer a ping")
             elif now - connection.heard_at > config.ping_after_s:
                 connection.pinged_at = now
                 session.ping()
@@ -163,7 +163,7 @@ class Core:
 
     def _log_in(self, connection: Connection, pdu: Pdu) -> None:
         if not isinstance(pdu, LoginRequest) or connection.result is not None:
-            self._lost(connection.number, f"{type(pdu).__name__} out of turn in a login")
+            self._lost(connection.number, f"unexpected {type(pdu).__name__} during login")
             return
         step = connection.login.step(pdu)
         refused = self._refusal(connection, pdu, step)
@@ -183,14 +183,14 @@ class Core:
     def _refusal(
         self, connection: Connection, pdu: LoginRequest, step: LoginStep
     ) -> LoginStep | None:
-        """What speaks against a login that would be fine by itself."""
+        """Return a refusal if the other sessions rule out an otherwise valid login."""
         if step.failure:
             return None
         refuse = connection.login.refuse
         if pdu.tsih:
             known = any(one.isid == pdu.isid.hex() for one in self._sessions)
             if known:
-                message = "a second connection: a session has one here"
+                message = "only one connection per session is supported"
                 return refuse(pdu, LoginStatus.TOO_MANY_CONNECTIONS, message)
             return refuse(pdu, LoginStatus.NO_SESSION, f"there is no session {pdu.tsih}")
         if step.result is not None and len(self._connections) > self.config.sessions_max:
@@ -198,16 +198,16 @@ class Core:
         return None
 
     def _take_over(self, connection: Connection, result: LoggedIn, response: LoginResponse) -> None:
-        """Open the session once nothing of an earlier one of the same nexus is going on."""
+        """Open the session once all tasks of the nexus's previous session have ended."""
         if self._connections.get(connection.number) is not connection:
-            return  # it left while it waited
+            return  # closed while waiting
         nexus = Nexus(result.initiator, result.isid.hex(), PORTAL_GROUP)
         if result.is_discovery:
             self._open(connection, nexus, result, response)
             return
         old = self._sessions.get(nexus)
         if old is not None:
-            self._lost(old.connection, "its initiator logged in again")
+            self._lost(old.connection, "the initiator logged in again")
         left = self._tasks.of([nexus])
         if left:
             self._tasks.abort(left, lambda: self._take_over(connection, result, response))

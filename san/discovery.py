@@ -1,4 +1,4 @@
-"""Text requests: where the target can be found (SendTargets)."""
+"""Target discovery through text requests (SendTargets)."""
 
 from typing import Protocol
 
@@ -20,7 +20,7 @@ class Speaker(Protocol):
 
 
 class Discovery:
-    """One session's conversation about targets; long answers are given piece by piece."""
+    """The text exchange of one session. Long responses are split over several PDUs."""
 
     def __init__(self, target: str, portals: tuple[str, ...]) -> None:
         self._target = target
@@ -29,7 +29,7 @@ class Discovery:
         self._rest = b""
 
     def answer(self, pdu: TextRequest, speaker: Speaker) -> TextResponse | None:
-        """None if the request makes no sense here."""
+        """Return the response to a text request, or None if the request is invalid."""
         if pdu.transfer_tag != NO_TAG:
             if pdu.transfer_tag != REST_TAG:
                 return None

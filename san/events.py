@@ -1,4 +1,4 @@
-"""What can happen to the target. `connection` is the number that the edge gave a connection."""
+"""Input events of the target's state machine. The I/O layer assigns the `connection` numbers."""
 
 from dataclasses import dataclass
 from typing import TypeAlias
@@ -11,7 +11,10 @@ from san.medium import Failure
 
 @dataclass(frozen=True, slots=True)
 class ConnectionOpened:
-    """`challenge` is fresh randomness for CHAP, `address` how the initiator reached this portal."""
+    """A new connection.
+
+    `challenge` is random bytes for CHAP; `address` is the portal it came through.
+    """
 
     connection: int
     address: str
@@ -26,7 +29,7 @@ class PduArrived:
 
 @dataclass(frozen=True, slots=True)
 class BytesBroke:
-    """What came is no iSCSI, or is damaged."""
+    """The received bytes are corrupt or not valid iSCSI."""
 
     connection: int
     error: IscsiError
@@ -39,7 +42,7 @@ class ConnectionLost:
 
 @dataclass(frozen=True, slots=True)
 class DeedDone:
-    """The medium did it; `data` is what a reading deed found."""
+    """A medium operation succeeded. `data` is the result of a read."""
 
     work: int
     data: Buffer | None = None
@@ -54,7 +57,7 @@ class DeedFailed:
 
 @dataclass(frozen=True, slots=True)
 class TimePassed:
-    """Time to look after the silent."""
+    """A periodic tick that drives timeouts and pings."""
 
 
 Event: TypeAlias = (

@@ -1,4 +1,4 @@
-"""One disk of the SAN: decides what a command may do, and what must be done to the medium."""
+"""One SCSI logical unit: validates commands and turns them into medium operations."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -50,16 +50,16 @@ from san.nexus import Nexus
 from san.reservation_record import ReservationRecord
 from san.reservations import REGISTERING, Change, Reservations, access_of
 
-# A session holds two of the largest writes (`TargetConfig.collected_bytes_max`).
+# A session can buffer two writes of this size (`TargetConfig.collected_bytes_max`).
 TRANSFER_BYTES_MAX = 16 << 20
-# Above an UNMAP of all its ranges (4 KiB) and a REGISTER that lists 256 ports (63 KiB at most).
+# Fits an UNMAP with the most ranges (4 KiB) and a REGISTER with 256 ports (63 KiB at most).
 PARAMETER_BYTES_MAX = 64 << 10
 UNMAP_RANGES_MAX = 256
-# No more than can be read back in one command.
+# No more than one command can read back.
 WRITE_SAME_BYTES_MAX = TRANSFER_BYTES_MAX
 PAGE_BYTES = 4096
 
-# What may be asked of a unit that has something to tell.
+# Commands that a pending unit attention does not fail.
 QUIET = (Inquiry, ReportLuns, RequestSense)
 WRITING = (Write, WriteVerified, WriteSame, Unmap)
 
@@ -70,7 +70,7 @@ CONFLICT = Answer(Status.RESERVATION_CONFLICT)
 
 @dataclass(frozen=True, slots=True)
 class UnitFacts:
-    """What never changes about a unit; `naa` is its id in hex, the same through every port."""
+    """A unit's fixed properties. `naa` is its id in hex, the same on every port."""
 
     naa: str
     blocks: int
@@ -81,7 +81,7 @@ class UnitFacts:
 
 
 class LogicalUnit:
-    """Commands in, answers or work out; it touches no file and knows no connection."""
+    """Maps SCSI commands to results or medium operations. Performs no I/O."""
 
     def __init__(self, facts: UnitFacts, record: ReservationRecord | None = None) -> None:
         self.facts = facts
@@ -101,10 +101,10 @@ class LogicalUnit:
             write_same_max=WRITE_SAME_BYTES_MAX // block,
         )
 
-    # ---- the door
+    # ---- entry points
 
     def admit(self, nexus: Nexus, command: Command) -> Answer | None:
-        """The refusal, before any data are fetched; None if the command may go on."""
+        """Check a command before its data is fetched. Return the failure, or None to proceed."""
         if self.lost is not None and (found := self._answer_lost(command)) is not None:
             return found
         attentions = self.attentions
@@ -121,7 +121,10 @@ class LogicalUnit:
         return None
 
     def execute(self, nexus: Nexus, command: Command, buffers: Buffers = ()) -> Answer | Work:
-        """What is to be done now that all data are here; what forbids it may have come since."""
+        """Plan a command whose data is complete.
+
+        Admission is rechecked, as the state may have changed.
+        """
         refusal = self.admit(nexus, command)
         if refusal is not None:
             return refusal
@@ -130,11 +133,11 @@ class LogicalUnit:
         except IllegalRequest as error:
             return check_condition(error.sense)
         except ReservationConflict:
-            # The key may be missing because it was preempted with tasks that still go on.
+            # The key may have been preempted while its tasks are still running, so wait for them.
             return Work((AwaitAborted(),), CONFLICT)
 
     def failed(self, deed: Deed, failure: Failure, block: int | None = None) -> Answer:
-        """How a command ends whose deed was not done, or not known to be."""
+        """Return the result of a command whose operation failed or has an unknown outcome."""
         match failure:
             case Failure.GONE:
                 self.lost = Failure.GONE
@@ -153,7 +156,7 @@ class LogicalUnit:
             case Failure.UNRECORDED:
                 return check_condition(sense.INTERNAL_FAILURE)
 
-    # ---- rules for all commands
+    # ---- checks for all commands
 
     def _answer_lost(self, command: Command) -> Answer | None:
         if self.lost is Failure.GONE:
@@ -181,7 +184,8 @@ class LogicalUnit:
                 length > PARAMETER_BYTES_MAX
             ):
                 raise IllegalRequest(
-                    sense.PARAMETER_LIST_LENGTH, f"{length} bytes of parameters are too many."
+                    sense.PARAMETER_LIST_LENGTH,
+                    f"The parameter list of {length} bytes is too long.",
                 )
         if self.facts.read_only and isinstance(command, WRITING):
             raise IllegalRequest(sense.WRITE_PROTECTED, "The unit is read-only.")
@@ -190,10 +194,11 @@ class LogicalUnit:
         if lba + blocks > self.facts.blocks:
             raise IllegalRequest(
                 sense.LBA_OUT_OF_RANGE,
-                f"Blocks {lba} to {lba + blocks} end beyond the unit's {self.facts.blocks}.",
+                f"Blocks {lba} to {lba + blocks} exceed the unit's size of {self.facts.blocks} "
+                "blocks.",
             )
 
-    # ---- one command
+    # ---- command execution
 
     def _begin(self, nexus: Nexus, command: Command, buffers: Buffers) -> Answer | Work:
         match command:
@@ -242,7 +247,7 @@ class LogicalUnit:
 
     def _same(self, command: WriteSame, blocks: int, buffers: Buffers, key: int) -> Deed:
         if command.anchor:
-            raise IllegalRequest(sense.INVALID_FIELD_IN_CDB, "Blocks cannot be anchored here.")
+            raise IllegalRequest(sense.INVALID_FIELD_IN_CDB, "ANCHOR is not supported.")
         if not command.no_data:
             self._check_length(buffers, 1)
         pattern = b"".join(buffers)
@@ -252,12 +257,12 @@ class LogicalUnit:
 
     def _unmap(self, command: Unmap, buffers: Buffers, key: int) -> tuple[Deed, ...]:
         if command.anchor:
-            raise IllegalRequest(sense.INVALID_FIELD_IN_CDB, "Blocks cannot be anchored here.")
+            raise IllegalRequest(sense.INVALID_FIELD_IN_CDB, "ANCHOR is not supported.")
         ranges = tuple(pair for pair in read_ranges(b"".join(buffers)) if pair[1])
         if len(ranges) > UNMAP_RANGES_MAX:
             raise IllegalRequest(
                 sense.INVALID_FIELD_IN_PARAMETERS,
-                f"{len(ranges)} ranges are more than the {UNMAP_RANGES_MAX} of one UNMAP.",
+                f"{len(ranges)} ranges exceed the limit of {UNMAP_RANGES_MAX} per UNMAP.",
             )
         for lba, blocks in ranges:
             self._check_range(lba, blocks)
@@ -268,7 +273,7 @@ class LogicalUnit:
         if came != blocks * self.facts.block_bytes:
             raise IllegalRequest(
                 sense.INVALID_FIELD_IN_CDB,
-                f"{came} bytes came for {blocks} blocks of {self.facts.block_bytes} bytes.",
+                f"Received {came} bytes for {blocks} blocks of {self.facts.block_bytes} bytes.",
             )
 
     def _save(self) -> SaveReservations:
@@ -282,7 +287,7 @@ class LogicalUnit:
         if len(data) != command.parameter_bytes or len(data) < OUT_BYTES:
             raise IllegalRequest(
                 sense.PARAMETER_LIST_LENGTH,
-                f"{len(data)} bytes of parameters came, announced were {command.parameter_bytes}.",
+                f"Received {len(data)} parameter bytes; {command.parameter_bytes} were announced.",
             )
         change = self.reservations.change(nexus, command, OutParameters.read(data))
         for other, told in change.attentions:
@@ -292,7 +297,7 @@ class LogicalUnit:
     def _aborts(self, command: PersistentReserveOut, change: Change) -> tuple[Deed, ...]:
         return (AbortTasks(change.aborted),) if change.aborted else ()
 
-    # ---- what it says of itself
+    # ---- informational commands
 
     def _tell(self, nexus: Nexus, command: Command) -> Answer:
         facts = self.facts
@@ -317,7 +322,9 @@ class LogicalUnit:
             case TestUnitReady() | StartStopUnit():
                 return GOOD
             case _:
-                raise IllegalRequest(sense.INVALID_OPCODE, "A unit does not answer this itself.")
+                raise IllegalRequest(
+                    sense.INVALID_OPCODE, "A logical unit does not handle this command."
+                )
 
     def _page(self, nexus: Nexus, page: int | None) -> bytes:
         match page:
@@ -334,15 +341,13 @@ class LogicalUnit:
                 return inquiry.characteristics()
             case inquiry.PROVISIONING:
                 return inquiry.provisioning()
-        raise IllegalRequest(
-            sense.INVALID_FIELD_IN_CDB, f"There is no page {page} of vital product data here."
-        )
+        raise IllegalRequest(sense.INVALID_FIELD_IN_CDB, f"VPD page {page} is not supported.")
 
 
 def is_ordered(command: Command) -> bool:
-    """Whether the nexus's earlier tasks must have ended first.
+    """Return whether the nexus's earlier tasks must end before this command runs.
 
-    A key that is given up is no longer shown, so nothing may still be written with it.
+    An unregistered key is no longer reported, so no write under it may still be in flight.
     """
     return isinstance(command, PersistentReserveOut) and (
         command.action in REGISTERING or command.action is OutAction.CLEAR
@@ -350,7 +355,7 @@ def is_ordered(command: Command) -> bool:
 
 
 def answer(data: bytes, command: Command) -> Answer:
-    """As much as the initiator has room for."""
+    """Return GOOD with `data` truncated to the command's allocation length."""
     return Answer(Status.GOOD, data[: getattr(command, "allocation_bytes", len(data))])
 
 
@@ -360,5 +365,5 @@ def _at(what: Sense, block: int | None) -> Sense:
 
 def _too_long(blocks: int, most: int) -> IllegalRequest:
     return IllegalRequest(
-        sense.INVALID_FIELD_IN_CDB, f"{blocks} blocks at once are more than the {most} allowed."
+        sense.INVALID_FIELD_IN_CDB, f"{blocks} blocks exceed the limit of {most} per command."
     )

@@ -1,7 +1,7 @@
-"""The login of one connection: security, operational keys, and what came of it.
+"""The login state machine of one connection: authentication and parameter negotiation.
 
-RFC 7143 section 6.3. The machine answers one request at a time; it knows no other session, so what
-depends on those (a session that is taken over, a target that is full) is decided by who made it.
+See RFC 7143 section 6.3. It answers one request at a time and knows no other session. The caller
+handles session reinstatement and the session limit.
 """
 
 import enum
@@ -25,12 +25,12 @@ from protocol.iscsi.text import TextCollector, read_once, write_text
 from san.config import PORTAL_GROUP, TargetConfig
 
 SECURITY, OPERATIONAL, FULL_FEATURE = 0, 1, 3
-# CHAP both ways and a text of 64 KiB in pieces of 8 KiB take half of them.
+# Mutual CHAP plus 64 KiB of text in 8 KiB segments needs half of this.
 REQUESTS_MAX = 32
 
 
 class LoginRefused(Exception):
-    """The login ends with this status; the sentence is for the log."""
+    """The login fails with this status. The message goes to the log."""
 
     def __init__(self, status: LoginStatus, message: str) -> None:
         super().__init__(message)
@@ -38,17 +38,17 @@ class LoginRefused(Exception):
 
 
 class Proof(enum.Enum):
-    """How far the initiator is with showing who it is."""
+    """Progress of the initiator's authentication."""
 
-    NOT_BEGUN = "no method was chosen"
-    CHAP_CHOSEN = "the algorithm is to be chosen"
-    CHALLENGED = "its sum is awaited"
-    DONE = "it is known, or need not be"
+    NOT_BEGUN = "no method has been chosen"
+    CHAP_CHOSEN = "waiting for the algorithm"
+    CHALLENGED = "waiting for the response"
+    DONE = "authenticated, or no authentication is required"
 
 
 @dataclass(frozen=True, slots=True)
 class LoggedIn:
-    """What a login came to; `target` is empty in a discovery session."""
+    """The result of a successful login. `target` is empty for a discovery session."""
 
     initiator: str
     isid: bytes
@@ -64,7 +64,7 @@ class LoggedIn:
 
 @dataclass(frozen=True, slots=True)
 class LoginStep:
-    """The answer to one request, and the result if that was the last."""
+    """The response to one request, with the result or failure if it was the last."""
 
     response: LoginResponse
     result: LoggedIn | None = None
@@ -72,7 +72,7 @@ class LoginStep:
 
 
 class Login:
-    """Feed it login requests until a step has a result or a failure."""
+    """One login. Call `step` with each request until it returns a result or a failure."""
 
     def __init__(self, config: TargetConfig, challenge: bytes) -> None:
         self._config = config
@@ -97,7 +97,7 @@ class Login:
             return self.refuse(request, LoginStatus.INITIATOR_ERROR, error.message)
 
     def refuse(self, request: LoginRequest, status: LoginStatus, message: str) -> LoginStep:
-        """The end of it, also for reasons that this machine does not know."""
+        """Fail the login with `status`. The caller may also use this for its own checks."""
         response = self._response(request, request.csg, 0, False, b"", status)
         return LoginStep(response, failure=message)
 
@@ -114,7 +114,8 @@ class Login:
         else:
             if self._proof is not Proof.DONE:
                 raise LoginRefused(
-                    LoginStatus.AUTHENTICATION_FAILED, "the initiator skips CHAP, which is wanted"
+                    LoginStatus.AUTHENTICATION_FAILED,
+                    "the initiator skipped CHAP, which is required",
                 )
             replies += self._negotiation.take([pair for pair in pairs if pair[0] != "AuthMethod"])
             replies += self._negotiation.declare()
@@ -129,41 +130,48 @@ class Login:
         return LoginStep(response, self._result() if request.nsg == FULL_FEATURE else None)
 
     def _check_frame(self, request: LoginRequest) -> None:
-        """What must hold of the header alone, whatever the text says."""
+        """Validate the request's header."""
         self._requests += 1
         if self._requests > REQUESTS_MAX:
-            raise LoginRefused(LoginStatus.INITIATOR_ERROR, "a login of too many steps")
+            raise LoginRefused(LoginStatus.INITIATOR_ERROR, "too many login requests")
         if request.version_min > 0:
             raise LoginRefused(
-                LoginStatus.UNSUPPORTED_VERSION, f"version {request.version_min}, 0 is spoken"
+                LoginStatus.UNSUPPORTED_VERSION,
+                f"unsupported version {request.version_min}: expected 0",
             )
         first = self._first
         if first is None:
             self._first = first = request
             self._stage = request.csg
         if (request.isid, request.cid, request.tsih) != (first.isid, first.cid, first.tsih):
-            raise LoginRefused(LoginStatus.INITIATOR_ERROR, "the login changes its session midway")
+            raise LoginRefused(
+                LoginStatus.INITIATOR_ERROR, "the session identity changed during login"
+            )
         if request.csg != self._stage or request.csg not in (SECURITY, OPERATIONAL):
-            raise LoginRefused(LoginStatus.INVALID_DURING_LOGIN, f"stage {request.csg} out of turn")
+            raise LoginRefused(
+                LoginStatus.INVALID_DURING_LOGIN, f"unexpected login stage {request.csg}"
+            )
         if request.transit and (
             request.more or request.nsg <= request.csg or request.nsg not in (1, 3)
         ):
-            raise LoginRefused(LoginStatus.INITIATOR_ERROR, f"no way to stage {request.nsg}")
+            raise LoginRefused(
+                LoginStatus.INITIATOR_ERROR, f"invalid transition to stage {request.nsg}"
+            )
 
     def _identify(self, pairs: list[tuple[str, str]]) -> list[tuple[str, str]]:
-        """Who logs in where, from the first text."""
+        """Read the initiator, session type and target from the first request's keys."""
         said = read_once(pairs)
         name = said.get("InitiatorName")
         if name is None:
             raise LoginRefused(LoginStatus.MISSING_PARAMETER, "InitiatorName is missing")
         kind = said.get("SessionType", "Normal")
         if kind not in ("Normal", "Discovery"):
-            raise LoginRefused(LoginStatus.SESSION_TYPE, f"no sessions of type {kind[:40]!r}")
+            raise LoginRefused(LoginStatus.SESSION_TYPE, f"unsupported session type {kind[:40]!r}")
         target = said.get("TargetName", "")
         if kind == "Normal" and not target:
             raise LoginRefused(LoginStatus.MISSING_PARAMETER, "TargetName is missing")
         if target and target.lower() != self._config.name:
-            raise LoginRefused(LoginStatus.NOT_FOUND, f"no target {target[:80]!r} here")
+            raise LoginRefused(LoginStatus.NOT_FOUND, f"unknown target {target[:80]!r}")
         self._said = {
             "InitiatorName": checked_name(name),
             "TargetName": target.lower() if kind == "Normal" else "",
@@ -176,7 +184,7 @@ class Login:
         ]
 
     def _secure(self, pairs: list[tuple[str, str]]) -> list[tuple[str, str]]:
-        """One step of the security stage."""
+        """Run one step of the security stage."""
         said = read_once(pairs)
         chap = self._config.chap
         method = said.get("AuthMethod")
@@ -184,41 +192,43 @@ class Login:
             if method is None:
                 return []
             if "None" not in method.split(","):
-                raise BadChap(f"AuthMethod={method[:40]}: this target knows only None")
+                raise BadChap(f"AuthMethod={method[:40]}: this target supports only None")
             return [("AuthMethod", "None")]
         match self._proof:
             case Proof.NOT_BEGUN if method is not None:
                 if "CHAP" not in method.split(","):
-                    raise BadChap(f"AuthMethod={method[:40]}: this target wants CHAP")
+                    raise BadChap(f"AuthMethod={method[:40]}: this target requires CHAP")
                 self._proof = Proof.CHAP_CHOSEN
                 return [("AuthMethod", "CHAP")]
             case Proof.CHAP_CHOSEN if "CHAP_A" in said:
                 if ALGORITHM not in said["CHAP_A"].split(","):
-                    raise BadChap(f"CHAP_A={said['CHAP_A'][:40]}: 5 (MD5) is known here")
+                    raise BadChap(f"CHAP_A={said['CHAP_A'][:40]}: only 5 (MD5) is supported")
                 self._proof = Proof.CHALLENGED
                 return [("CHAP_A", ALGORITHM), *self._challenge.pairs()]
             case Proof.CHALLENGED if "CHAP_R" in said:
                 return self._judge(said, chap.of(said.get("CHAP_N", "")), chap.target)
             case Proof.DONE:
                 return []
-        raise BadChap(f"the initiator is out of step with CHAP: {self._proof.value}")
+        raise BadChap(f"unexpected CHAP message: {self._proof.value}")
 
     def _judge(
         self, said: dict[str, str], wanted: Credentials | None, mine: Credentials | None
     ) -> list[tuple[str, str]]:
-        """Check the sum; show ours if that was asked for."""
-        # A name that nobody has is checked like one with another secret, and takes as long.
+        """Verify the initiator's CHAP response, and return the target's if it asks for mutual
+        CHAP.
+        """
+        # Check an unknown name against a dummy secret, so that timing does not reveal it.
         check(self._challenge, wanted or Credentials("", bytes(16)), said)
         if wanted is None:
-            raise BadChap("the initiator's CHAP name is not known here")
+            raise BadChap("unknown CHAP name")
         self._proof = Proof.DONE
         if "CHAP_I" not in said and "CHAP_C" not in said:
             return []
         theirs = read_challenge(said)
         if mine is None:
-            raise BadChap("the initiator wants a proof, and this target has no secret of its own")
+            raise BadChap("the initiator requests mutual CHAP, but the target has no secret")
         if theirs.value == self._challenge.value or mine.secret == wanted.secret:
-            raise BadChap("a challenge sent back, or one secret for both ways, proves nothing")
+            raise BadChap("mutual CHAP requires a different challenge and secret in each direction")
         return prove(theirs, mine)
 
     def _result(self) -> LoggedIn:
@@ -241,7 +251,7 @@ class Login:
         data: bytes,
         status: LoginStatus = LoginStatus.SUCCESS,
     ) -> LoginResponse:
-        # The number of a session is put in by who keeps the sessions.
+        # The caller, which tracks the sessions, fills in the TSIH.
         stat_sn, self._stat_sn = self._stat_sn, after(self._stat_sn)
         cmd_sn = request.cmd_sn
         return LoginResponse(

@@ -1,4 +1,4 @@
-"""Task management (RFC 7143 section 11.5): whom a request ends, and when that is answered."""
+"""Task management (RFC 7143 section 11.5): which tasks a request aborts, and when it completes."""
 
 from typing import Protocol
 
@@ -17,7 +17,7 @@ NEEDS_LUN = {
 
 
 class Asked(Protocol):
-    """The session that the request came through."""
+    """The session that received the request."""
 
     nexus: Nexus
 
@@ -31,7 +31,7 @@ class Asked(Protocol):
 
 
 class Management:
-    """Carries out the requests of one session. An answer says that nothing of it is going on."""
+    """Handles one session's requests. Responds only after all affected tasks have ended."""
 
     def __init__(self, session: Asked, tasks: Tasks) -> None:
         self._session = session
@@ -67,7 +67,7 @@ class Management:
                 self._answer(pdu, TaskAnswer.NOT_SUPPORTED)
 
     def _end(self, pdu: TaskManagementRequest, tasks: list[Task]) -> None:
-        """Tasks of others are told that they were aborted, the asker's own are not."""
+        """Abort `tasks`. Only those of other nexuses get a TASK ABORTED status."""
         own = self._session.nexus
         self._tasks.abort(
             tasks,

@@ -1,4 +1,4 @@
-"""What a unit wants done to its medium, and how that may fail."""
+"""The operations that a logical unit requests on its medium, and their failure modes."""
 
 import enum
 from collections.abc import Sequence
@@ -12,7 +12,7 @@ from san.reservation_record import ReservationRecord
 
 @dataclass(frozen=True, slots=True)
 class ReadMedium:
-    """Its bytes are the data of the answer."""
+    """Read blocks. They become the data of the command's result."""
 
     lba: int
     blocks: int
@@ -20,7 +20,10 @@ class ReadMedium:
 
 @dataclass(frozen=True, slots=True)
 class WriteMedium:
-    """With `fua` the blocks are on stable storage before the answer. `key` is the writer's."""
+    """Write blocks under the writer's reservation `key`.
+
+    With `fua`, they are durable on completion.
+    """
 
     lba: int
     blocks: int
@@ -31,7 +34,7 @@ class WriteMedium:
 
 @dataclass(frozen=True, slots=True)
 class FillMedium:
-    """Writes the one block `pattern` into each of them."""
+    """Write the single block `pattern` to every block of the range."""
 
     lba: int
     blocks: int
@@ -41,7 +44,7 @@ class FillMedium:
 
 @dataclass(frozen=True, slots=True)
 class CompareMedium:
-    """The blocks can be read, and hold `buffers` over and over; without any, whatever they hold."""
+    """Check that the blocks are readable and, if `buffers` is given, match its repeated content."""
 
     lba: int
     blocks: int
@@ -50,12 +53,12 @@ class CompareMedium:
 
 @dataclass(frozen=True, slots=True)
 class FlushMedium:
-    """Everything written before is on stable storage."""
+    """Flush all earlier writes to stable storage."""
 
 
 @dataclass(frozen=True, slots=True)
 class UnmapMedium:
-    """Gives blocks back; they read as zeros."""
+    """Deallocate blocks. They then read as zeros."""
 
     ranges: tuple[tuple[int, int], ...]
     key: int
@@ -63,7 +66,7 @@ class UnmapMedium:
 
 @dataclass(frozen=True, slots=True)
 class SaveReservations:
-    """The record is durable, unless a later one already is; `keys` are all that are registered."""
+    """Persist the record unless a newer one is already saved. `keys` lists all registrations."""
 
     record: ReservationRecord
     generation: int
@@ -72,16 +75,16 @@ class SaveReservations:
 
 @dataclass(frozen=True, slots=True)
 class AbortTasks:
-    """All tasks of these nexuses on this unit have ended, but for the one that asks."""
+    """Abort all other tasks of these nexuses on this unit, and wait for them to end."""
 
     nexuses: tuple[Nexus, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class AwaitAborted:
-    """Every task on this unit that anything aborted before has ended.
+    """Wait until every previously aborted task on this unit has ended.
 
-    Whoever reads that a key is gone may rely on it that nothing is written with it any more.
+    An initiator that sees that a key is gone can then rely on no further write under that key.
     """
 
 
@@ -99,19 +102,19 @@ Deed = (
 
 
 class Failure(enum.Enum):
-    """What can be wrong with a medium."""
+    """Failure modes of a medium."""
 
     FULL = "there is no space left for the blocks"
     UNREADABLE = "the blocks cannot be read"
     UNWRITABLE = "the blocks cannot be written"
-    DIFFERENT = "the blocks hold something else"
-    GONE = "the file of the unit was removed or replaced"
-    UNSYNCED = "what was written may be lost: it could not be brought to stable storage"
-    UNRECORDED = "the write or the reservation could not be put on record"
+    DIFFERENT = "the blocks differ from the expected data"
+    GONE = "the unit's file was removed or replaced"
+    UNSYNCED = "written data may be lost: the flush to stable storage failed"
+    UNRECORDED = "the write or the reservation could not be recorded"
 
 
 class MediumFailed(ClusterError):
-    """A deed was not done, or not known to be: `failure` says how it ended."""
+    """An operation failed or its outcome is unknown. `failure` gives the cause."""
 
     def __init__(self, failure: Failure, message: str, block: int | None = None) -> None:
         super().__init__(message)

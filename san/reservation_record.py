@@ -1,4 +1,4 @@
-"""What of a unit's persistent reservation outlives the program, as plain data."""
+"""The stored form of a unit's persistent reservation state, which survives a restart."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -12,16 +12,16 @@ FORMAT = 1
 
 
 class BadRecord(ClusterError):
-    """The record cannot be understood: the unit must not be served as if nobody had registered."""
+    """The record is unreadable. The unit must not be served as if it had no registrations."""
 
     definite = True
 
 
 @dataclass(frozen=True, slots=True)
 class ReservationRecord:
-    """All registrations and the reservation. `number` grows with every change.
+    """All registrations and the reservation. `number` increases with every change.
 
-    Without `persists` nothing is kept: the last registration did not ask for it.
+    `persists` is the APTPL bit of the last registration. If it is false, nothing is kept.
     """
 
     number: int = 0
@@ -45,7 +45,7 @@ def write_record(record: ReservationRecord) -> dict[str, Any]:
 def read_record(plain: Mapping[str, Any]) -> ReservationRecord:
     if plain.get("format") != FORMAT:
         raise BadRecord(
-            f"The record of reservations has the format {plain.get('format')}, not {FORMAT}."
+            f"The reservation record has format {plain.get('format')}; expected {FORMAT}."
         )
     try:
         holder, kind = plain["holder"], plain["kind"]
@@ -60,21 +60,23 @@ def read_record(plain: Mapping[str, Any]) -> ReservationRecord:
             kind=Kind(kind) if kind is not None else None,
         )
     except (KeyError, TypeError, ValueError, IndexError) as error:
-        raise BadRecord(f"The record of reservations is incomplete: {error!r}.") from None
+        raise BadRecord(f"The reservation record is incomplete: {error!r}.") from None
     _check(record)
     return record
 
 
 def _check(record: ReservationRecord) -> None:
-    """A reservation has a holder that is registered, unless all registrants hold it."""
+    """Validate the keys, and that a reservation has a registered holder unless all registrants hold
+    it.
+    """
     registered = dict(record.registrations)
     if any(not 0 < key < 1 << 64 for key in registered.values()):
-        raise BadRecord("The record of reservations holds a key that is 0 or beyond 64 bits.")
+        raise BadRecord("The reservation record has a key that is 0 or exceeds 64 bits.")
     holds = record.kind is not None and not record.kind.held_by_all
     if holds != (record.holder is not None) or (holds and record.holder not in registered):
-        raise BadRecord("The record of reservations names a holder that is not registered.")
+        raise BadRecord("The reservation record names a holder that is not registered.")
     if record.kind is not None and not registered:
-        raise BadRecord("The record of reservations holds a reservation without registrations.")
+        raise BadRecord("The reservation record has a reservation without registrations.")
 
 
 def _plain(nexus: Nexus) -> list[str | int]:

@@ -1,4 +1,4 @@
-"""Persistent reservations of one unit (SPC-4, 5.13): who is registered, who holds, who may what."""
+"""Persistent reservations of one unit (SPC-4, 5.13): registrations, holder and access rules."""
 
 import enum
 from collections.abc import Iterable
@@ -43,22 +43,22 @@ from protocol.scsi.sense import (
 from san.nexus import Nexus, nexus_of
 from san.reservation_record import ReservationRecord
 
-# Several paths of every node; each change writes and shows all of them.
+# Enough for several paths per node. Each change saves and reports all registrations.
 REGISTRATIONS_MAX = 1024
 REGISTERING = (OutAction.REGISTER, OutAction.REGISTER_AND_IGNORE)
 UNIT_SCOPE = 0
 
 
 class Access(enum.Enum):
-    """What a command does, as far as reservations care."""
+    """A command's access class for reservation checks."""
 
     FREE = "allowed under every reservation"
-    READ = "refused where reads are guarded"
-    WRITE = "refused to everybody whom the reservation leaves out"
+    READ = "refused only by exclusive access reservations"
+    WRITE = "refused to every nexus that the reservation excludes"
 
 
 def access_of(command: Command) -> Access:
-    """The row of the standard's tables (SPC-4 table 65, SBC-3 table 13) for this command."""
+    """Return the command's access class (SPC-4 table 65, SBC-3 table 13)."""
     match command:
         case Read() | Verify():
             return Access.READ
@@ -79,14 +79,16 @@ def access_of(command: Command) -> Access:
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """What follows from a PERSISTENT RESERVE OUT: whom to tell what, and whose tasks to abort."""
+    """The effects of a PERSISTENT RESERVE OUT: unit attentions, and nexuses whose tasks to
+    abort.
+    """
 
     attentions: tuple[tuple[Nexus, Sense], ...] = ()
     aborted: tuple[Nexus, ...] = ()
 
 
 class Reservations:
-    """One unit's registrations and its reservation; `ports` are all target ports there are."""
+    """One unit's registrations and reservation. `ports` lists all target ports."""
 
     def __init__(
         self, record: ReservationRecord | None = None, ports: tuple[int, ...] = (1,)
@@ -101,13 +103,13 @@ class Reservations:
         self.kind: Kind | None = kept.kind
 
     def record(self) -> ReservationRecord:
-        """What is to be kept now."""
+        """Return the state to persist."""
         if not self.persists:
             return ReservationRecord(self.number)
         kept = tuple(self.keys.items())
         return ReservationRecord(self.number, True, kept, self.holder, self.kind)
 
-    # ---- who may what
+    # ---- access rules
 
     def allows(self, nexus: Nexus, access: Access) -> bool:
         kind = self.kind
@@ -151,7 +153,7 @@ class Reservations:
     def change(
         self, nexus: Nexus, command: PersistentReserveOut, parameters: OutParameters
     ) -> Change:
-        """Does it whole, or raises and changes nothing."""
+        """Apply the command atomically: if it raises, nothing has changed."""
         action = command.action
         if action is OutAction.REGISTER:
             self._check_own_key(nexus, parameters, may_be_new=True)
@@ -181,8 +183,8 @@ class Reservations:
         own = self.keys.get(nexus, 0 if may_be_new else None)
         if own != parameters.key:
             raise ReservationConflict(
-                f"{nexus.transport_id} named the key {parameters.key:016x}, "
-                + ("and is not registered." if not own else f"and is registered as {own:016x}.")
+                f"{nexus.transport_id} sent the key {parameters.key:016x}, "
+                + ("but is not registered." if not own else f"but is registered as {own:016x}.")
             )
 
     def _checked_kind(self, command: PersistentReserveOut) -> Kind:
@@ -192,7 +194,7 @@ class Reservations:
             return Kind(command.kind)
         except ValueError:
             raise IllegalRequest(
-                INVALID_FIELD_IN_CDB, f"There is no type of reservation {command.kind}."
+                INVALID_FIELD_IN_CDB, f"Unknown reservation type {command.kind}."
             ) from None
 
     def _changed(self, registrations: bool = True) -> None:
@@ -216,26 +218,30 @@ class Reservations:
         return Change(tuple(told))
 
     def _registering(self, nexus: Nexus, parameters: OutParameters) -> list[Nexus]:
-        """The nexuses that a REGISTER is about."""
+        """Return the nexuses that a REGISTER applies to."""
         initiators = [nexus]
         if parameters.ports is not None:
             if nexus in self.keys:
-                raise _bad_parameters("One that is registered cannot name further ports.")
+                raise _bad_parameters("A registered nexus cannot specify further ports.")
             for port in parameters.ports:
                 other = nexus_of(port, nexus.port)
                 if other is None:
-                    raise _bad_parameters(f"{port} is no iSCSI initiator port.")
+                    raise _bad_parameters(f"{port} is not an iSCSI initiator port.")
                 initiators.append(other)
         ports = self.ports if parameters.all_ports else (nexus.port,)
         wanted = [Nexus(one.initiator, one.isid, port) for one in initiators for port in ports]
         if parameters.action_key and len(self.keys.keys() | set(wanted)) > REGISTRATIONS_MAX:
             raise IllegalRequest(
-                NO_REGISTRATION_RESOURCES, f"A unit keeps {REGISTRATIONS_MAX} registrations."
+                NO_REGISTRATION_RESOURCES,
+                f"A unit supports at most {REGISTRATIONS_MAX} registrations.",
             )
         return list(dict.fromkeys(wanted))
 
     def _unregister(self, nexus: Nexus) -> list[tuple[Nexus, Sense]]:
-        """The reservation goes with its last holder, and the other registrants are told."""
+        """Remove a registration and return the unit attentions to queue.
+
+        The reservation is released with its last holder.
+        """
         held = self.holds(nexus)
         if self.keys.pop(nexus, None) is None or not held:
             return []
@@ -254,7 +260,7 @@ class Reservations:
     def _reserve(self, nexus: Nexus, kind: Kind) -> Change:
         if self.kind is not None:
             if not self.holds(nexus) or kind is not self.kind:
-                raise ReservationConflict(f"The unit is reserved as {self.kind.name} already.")
+                raise ReservationConflict(f"The unit is already reserved as {self.kind.name}.")
             return Change()
         self.kind = kind
         self.holder = None if kind.held_by_all else nexus
@@ -293,10 +299,10 @@ class Reservations:
             self._changed()
             return Change(tuple(told), tuple(gone + held) if aborts else ())
         if not key:
-            raise _bad_parameters("A key of 0 preempts only what all registrants hold.")
+            raise _bad_parameters("A key of 0 can only preempt an all-registrants reservation.")
         gone = [one for one, its in self.keys.items() if its == key]
         if not gone:
-            raise ReservationConflict(f"Nobody is registered as {key:016x}.")
+            raise ReservationConflict(f"No nexus is registered with key {key:016x}.")
         told = [(one, REGISTRATIONS_PREEMPTED) for one in gone if one != nexus]
         for one in gone:
             told += [pair for pair in self._unregister(one) if pair[0] not in gone]
@@ -304,7 +310,7 @@ class Reservations:
         return Change(tuple(told), tuple(gone) if aborts else ())
 
     def _takes_reservation(self, key: int) -> bool:
-        """Whether a PREEMPT of this key is aimed at the holder."""
+        """Return whether a PREEMPT of this key targets the reservation holder."""
         if self.kind is None:
             return False
         if self.kind.held_by_all:

@@ -1,4 +1,4 @@
-"""One session in its full feature phase: PDUs in, commands to the tasks, answers out."""
+"""A session in the full feature phase: turns PDUs into tasks, and results into PDUs."""
 
 from collections import deque
 from collections.abc import Callable
@@ -48,13 +48,14 @@ from san.tasks import Phase, Task, Tasks
 from san.transfers import pieces
 from san.window import Place, Window
 
-# Above the window, which counts only the others: for what a full session must still say.
+# Extra slots for immediate commands, which the window does not count, so a full session can send
+# them.
 IMMEDIATE_MAX = 16
 NO_LUN = -1
 
 
 class Session:
-    """Its tasks belong to `tasks`; what is to be sent goes to `out`."""
+    """One iSCSI session. Submits its commands to `tasks` and appends its actions to `out`."""
 
     def __init__(
         self,
@@ -96,42 +97,42 @@ class Session:
             kinds[TaskManagementRequest] = self._management.handle
         self._kinds = kinds
 
-    # ---- the door
+    # ---- entry points
 
     def handle(self, pdu: Pdu) -> None:
-        """One PDU. Raises `BadPdu` where the session cannot go on."""
+        """Handle one PDU. Raises `BadPdu` if the session cannot continue."""
         act = self._kinds.get(type(pdu))
         if act is None:
             self.reject(pdu, RejectReason.NOT_SUPPORTED)
         elif act == self._data:
             act(pdu)
         elif not self.is_leaving:
-            if not pdu.immediate:  # type: ignore[union-attr]  # all that are left have it
+            if not pdu.immediate:  # type: ignore[union-attr]  # all remaining types have it
                 place = self.window.take(pdu.cmd_sn)  # type: ignore[union-attr]
                 if place is Place.OUTSIDE:
                     return
                 if place is Place.GAP:
-                    raise BadPdu(f"command {pdu.cmd_sn} without those before it")  # type: ignore[union-attr]
+                    raise BadPdu(f"CmdSN {pdu.cmd_sn} skips earlier commands")  # type: ignore[union-attr]
                 if act != self._command:
                     self.window.make_room()
             act(pdu)
 
     def place(self, tag: int, transfer_tag: int, offset: int, length: int) -> memoryview | None:
-        """Where data that are about to come belong."""
+        """Return the receive buffer for an incoming Data-Out segment, if any."""
         task = self._by_tag.get(tag)
         if task is None or task.collection is None:
             return None
         return task.collection.place(transfer_tag, offset, length)
 
     def ping(self) -> None:
-        """Ask the initiator whether it is still there."""
+        """Send a NOP-In to check that the initiator is alive."""
         self._transfer_tag = after(self._transfer_tag)
         window = self.window
         sn = (window.stat_sn, window.exp_cmd_sn, window.max_cmd_sn)
         self.send(NopIn(NO_TAG, self._transfer_tag % NO_TAG, *sn))
 
     def close(self, reason: str, then: Callable[[], None] = lambda: None) -> None:
-        """End it; `then` once none of its tasks can touch a medium any more."""
+        """Close the session. Call `then` once none of its tasks can access a medium."""
         if self.is_open:
             self._out.append(Close(self.connection, reason))
         self.is_open = False
@@ -168,7 +169,7 @@ class Session:
         if pdu.write:
             self._begin_write(task, command, pdu)
         elif len(pdu.data) or not pdu.final:
-            raise BadPdu("a command that writes nothing comes with data")
+            raise BadPdu("a command without the write bit carries data")
         else:
             self._begin(task)
             self._tasks.ready(task)
@@ -180,7 +181,7 @@ class Session:
     def _begin_write(self, task: Task, command: Command | None, pdu: ScsiCommand) -> None:
         units = self._tasks.units
         if pdu.data and not self.agreed.immediate_data:
-            raise BadPdu("data come with a command, which was not agreed")
+            raise BadPdu("immediate data was sent but not negotiated")
         wanted_bytes = 0
         if command is not None:
             task.result = units.admit(self.nexus, task.lun, command)
@@ -196,7 +197,10 @@ class Session:
         self._collect(task)
 
     def _fit(self, task: Task, command: Command, expected_bytes: int) -> int:
-        """How much of its data there will be: whole blocks, where a write announces less."""
+        """Return the number of bytes to collect.
+
+        A write that announces too few is cut to whole blocks.
+        """
         if task.actual_bytes <= expected_bytes:
             return task.actual_bytes
         if not isinstance(command, Write | WriteVerified):
@@ -209,7 +213,7 @@ class Session:
     def _data(self, pdu: DataOut) -> None:
         task = self._by_tag.get(pdu.task_tag)
         if task is None or task.collection is None:
-            return  # of a task that was aborted while they were on their way
+            return  # the task was aborted while the data was in flight
         try:
             task.collection.take(pdu)
         except LostData:
@@ -219,7 +223,7 @@ class Session:
             self._collect(task)
 
     def _collect(self, task: Task) -> None:
-        """Ask for more data, or go on if all are here."""
+        """Request more data, or start the task if its data is complete."""
         collection = task.collection
         assert collection is not None
         if collection.is_complete:
@@ -231,7 +235,7 @@ class Session:
                 self._hungry.append(task)
 
     def _hold(self, task: Task) -> bool:
-        """Whether there is room for its data, which are then held until it ends."""
+        """Reserve buffer space for the task until it ends. Return False if there is no room."""
         assert task.collection is not None
         wanted = task.collection.wanted_bytes
         if self._held_bytes and self._held_bytes + wanted > self._config.collected_bytes_max:
@@ -252,7 +256,7 @@ class Session:
             self.send(R2T(lun_field(task.lun), task.tag, wanted.transfer_tag, *sn, *last))
 
     def forget(self, task: Task) -> None:
-        """It has ended; what it held is free for others."""
+        """Remove an ended task and pass its buffer space to waiting writes."""
         self._by_tag.pop(task.tag, None)
         self._held_bytes -= task.held_bytes
         self._make_room(task.immediate)
@@ -268,10 +272,10 @@ class Session:
         if not immediate:
             self.window.make_room()
 
-    # ---- answers
+    # ---- responses
 
     def answer(self, task: Task, answer: Answer) -> None:
-        """Data and status of a task, which has ended."""
+        """Send the data and status of an ended task."""
         if not self.is_open:
             return
         data: Buffer = answer.data
@@ -304,7 +308,7 @@ class Session:
             self._respond(task, answer, residual, len(parts))
 
     def _last(self, task: Task, data_sn: int, offset: int, residual: int, data: Buffer) -> DataIn:
-        """The last data of a read, and its good end with them."""
+        """Build the last Data-In PDU of a read, which also carries the GOOD status."""
         window = self.window
         return DataIn(
             task.tag,
@@ -329,7 +333,7 @@ class Session:
             self._out.append(Send(self.connection, pdu))
 
     def numbers(self) -> tuple[int, int, int]:
-        """For an answer that counts: its own number, and the window."""
+        """Consume a StatSN and return it with ExpCmdSN and MaxCmdSN."""
         window = self.window
         return window.answered(), window.exp_cmd_sn, window.max_cmd_sn
 
@@ -342,11 +346,11 @@ class Session:
     def tasks(self, lun: int) -> list[Task]:
         return [task for task in self._by_tag.values() if task.lun == lun]
 
-    # ---- the rest
+    # ---- NOP, text and logout
 
     def _nop(self, pdu: NopOut) -> None:
         if pdu.task_tag == NO_TAG:
-            return  # the answer to a ping of ours, or news of ExpStatSN
+            return  # a reply to our ping, or an ExpStatSN update
         data = pdu.data[: self.agreed.send_bytes_max]
         self.send(NopIn(pdu.task_tag, NO_TAG, *self.numbers(), pdu.lun, data))
 
@@ -358,7 +362,7 @@ class Session:
             self.send(answer)
 
     def _logout(self, pdu: LogoutRequest) -> None:
-        """Answered when the last of its tasks has ended."""
+        """Handle a logout. It is confirmed once the session's last task has ended."""
         if pdu.reason > max(LogoutReason):
             self.reject(pdu, RejectReason.INVALID_FIELD)
         elif pdu.reason != LogoutReason.CLOSE_SESSION and pdu.cid != self.cid:

@@ -1,7 +1,7 @@
-"""Commands that have come and not ended, of all sessions: their order, their deeds, their end.
+"""The outstanding commands of all sessions: ordering, execution and aborts.
 
-A task ends only when the medium has ended what was begun for it, even if nobody waits for its
-answer any more: that is what an abort, a fence and a session that is taken over may rely on.
+A task ends only when the medium has finished the operation in progress for it, even if no initiator
+is waiting for the result. Aborts, fencing and session reinstatement rely on this.
 """
 
 import enum
@@ -21,11 +21,11 @@ from san.units import Units
 
 
 class Phase(enum.Enum):
-    COLLECTING = "its data are coming"
-    WAITING = "earlier tasks must end first"
-    WORKING = "the medium is at work"
-    ABORTING = "it waits for the end of tasks that it aborts"
-    ENDED = "it is answered, or never will be"
+    COLLECTING = "receiving write data"
+    WAITING = "waiting for earlier tasks"
+    WORKING = "a medium operation is running"
+    ABORTING = "waiting for aborted tasks to end"
+    ENDED = "completed or dropped"
 
 
 class Asker(Protocol):
@@ -48,12 +48,12 @@ class Task:
     tag: int
     cmd_sn: int
     command: Command | None
-    """None where nobody understands it, or it was refused: `result` says so."""
+    """None if the command is invalid or was refused; `result` then holds the failure."""
     expected_bytes: int
     is_read: bool
     immediate: bool
     actual_bytes: int = 0
-    """What a write moves by its own words; what the initiator expects may differ."""
+    """A write's length according to its CDB. It may differ from `expected_bytes`."""
     is_barrier: bool = False
     collection: Collection | None = None
     phase: Phase = Phase.COLLECTING
@@ -66,13 +66,13 @@ class Task:
 
     @property
     def requests(self) -> int:
-        """How many R2Ts were sent for it."""
+        """The number of R2Ts sent for this task."""
         return 0 if self.collection is None else self.collection.requests
 
 
 @dataclass(slots=True, eq=False)
 class Wait:
-    """What goes on once these tasks have ended."""
+    """A callback to run once these tasks have ended."""
 
     tasks: set[int]
     then: Callable[[], None]
@@ -80,7 +80,7 @@ class Wait:
 
 
 class Tasks:
-    """All of them. What is to be done with the medium is put on `out`."""
+    """The target's task set. Appends medium operations to `out`."""
 
     def __init__(self, units: Units, out: list[Action]) -> None:
         self.units = units
@@ -95,7 +95,7 @@ class Tasks:
         return len(self._all)
 
     def begin(self, task: Task) -> None:
-        """It has arrived; its data may still be coming."""
+        """Add a new task. Its data may still be arriving."""
         self._count += 1
         task.number = self._count
         self._all[task.number] = task
@@ -105,7 +105,7 @@ class Tasks:
             self._barriers[lane] = self._barriers.get(lane, 0) + 1
 
     def ready(self, task: Task) -> None:
-        """All its data are here: it goes to the medium as soon as the order allows."""
+        """Run a task whose data is complete as soon as ordering allows."""
         lane = (task.asker, task.lun)
         if lane in self._barriers:
             task.phase = Phase.WAITING
@@ -125,11 +125,11 @@ class Tasks:
         self._finish(task, answer)
 
     def fail(self, task: Task, answer: Answer) -> None:
-        """It cannot have its data: it ends with this answer."""
+        """End a task whose data cannot be received, with this result."""
         self._finish(task, answer)
 
     def of(self, nexuses: Iterable[Nexus] | None = None, lun: int | None = None) -> list[Task]:
-        """The tasks of these nexuses on this LUN; None means any."""
+        """Return the tasks of these nexuses on this LUN. None matches any."""
         wanted = None if nexuses is None else set(nexuses)
         return [
             task
@@ -144,7 +144,7 @@ class Tasks:
         told: Callable[[Task], bool] = lambda task: False,
         by: Task | None = None,
     ) -> None:
-        """End these tasks; `then` once none of them can touch the medium any more."""
+        """Abort these tasks. Call `then` once none of them can access the medium."""
         left = set()
         for task in list(tasks):
             if task.phase is Phase.ENDED or task is by:
@@ -175,7 +175,7 @@ class Tasks:
         self._perform(task)
 
     def _perform(self, task: Task) -> None:
-        """Begin the first of its deeds, or answer if none is left."""
+        """Start the task's next operation, or complete the task if none is left."""
         if not task.deeds:
             assert task.result is not None
             self._finish(task, task.result)
@@ -211,7 +211,7 @@ class Tasks:
             self._step(task)
 
     def _step(self, task: Task) -> None:
-        """Its first deed is done."""
+        """Advance the task after its current operation has finished."""
         del task.deeds[0]
         if task.aborted:
             self._drop(task)
@@ -227,7 +227,7 @@ class Tasks:
         self._ended(task)
 
     def _drop(self, task: Task) -> None:
-        """It ends without its own answer."""
+        """End an aborted task, sending at most a TASK ABORTED status."""
         self._end(task)
         if task.is_told:
             task.asker.answer(task, Answer(Status.TASK_ABORTED))
@@ -239,7 +239,7 @@ class Tasks:
         task.asker.forget(task)
 
     def _ended(self, task: Task) -> None:
-        """Let go on what waited for it."""
+        """Resume the tasks and callbacks that were waiting for this task."""
         lane = (task.asker, task.lun)
         tasks = self._lanes[lane]
         del tasks[task.number]
@@ -266,7 +266,10 @@ class Tasks:
             wait.then()
 
     def _go_on(self, lane: tuple[Asker, int]) -> None:
-        """Execute what waits: up to the first barrier, and that only if it is the first."""
+        """Run waiting tasks up to the first barrier.
+
+        A barrier runs only at the head of the queue.
+        """
         tasks = self._lanes.get(lane, {})
         for place, task in enumerate(list(tasks.values())):
             if task.is_barrier and (place or task.phase is not Phase.WAITING):

@@ -1,4 +1,4 @@
-"""How the data of a read are cut into pieces for the wire (RFC 7143 section 11.7)."""
+"""Segmentation of read data into Data-In PDUs (RFC 7143 section 11.7)."""
 
 from protocol.iscsi.digests import Buffer
 from protocol.iscsi.negotiation import Agreed
@@ -8,7 +8,7 @@ from protocol.iscsi.responses import DataIn
 def pieces(
     tag: int, data: Buffer, agreed: Agreed, exp_cmd_sn: int, max_cmd_sn: int
 ) -> list[DataIn]:
-    """The data as PDUs without a status; the last one of each burst is marked as final."""
+    """Split `data` into PDUs without status. The last PDU of each burst is marked final."""
     view, size = memoryview(data), len(data)
     found: list[DataIn] = []
     offset, burst_end = 0, agreed.burst_bytes_max

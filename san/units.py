@@ -1,4 +1,4 @@
-"""All units of a target behind one door; also speaks for the numbers that have no unit."""
+"""Routes commands to a target's logical units, and answers for LUNs that do not exist."""
 
 from collections.abc import Mapping, Sequence
 
@@ -17,7 +17,7 @@ SELECT_WELL_KNOWN = 1
 
 
 class Units:
-    """Units by number. The session layer asks here only."""
+    """The logical units by LUN. The session layer's only interface to them."""
 
     def __init__(self, units: Mapping[int, LogicalUnit]) -> None:
         self.units = dict(units)
@@ -25,19 +25,22 @@ class Units:
     # ---- nexuses
 
     def arrived(self, nexus: Nexus) -> None:
-        """A session is up; each unit has something to tell it before its first command."""
+        """Queue each unit's initial unit attention for a new session."""
         for unit in self.units.values():
             unit.attentions.arrived(nexus)
 
     def reset(self, lun: int) -> None:
-        """Every nexus is told, whoever asked for the reset. Reservations are kept."""
+        """Queue a reset unit attention for every nexus, including the requester.
+
+        Reservations are kept.
+        """
         unit = self.units.get(lun)
         if unit is not None:
             for nexus in unit.attentions.known():
                 unit.attentions.add(nexus, sense.UNIT_RESET)
 
     def cleared(self, lun: int, victims: Sequence[Nexus]) -> None:
-        """Tasks of these nexuses were aborted by another one without an answer."""
+        """Notify these nexuses that another one aborted their tasks without a status."""
         unit = self.units.get(lun)
         if unit is not None:
             for victim in victims:
@@ -46,12 +49,15 @@ class Units:
     # ---- commands
 
     def block_bytes(self, lun: int) -> int:
-        """Needed to tell how much data come along; a number without a unit takes none."""
+        """Return the block size for computing a transfer length, or 0 for an unknown LUN."""
         unit = self.units.get(lun)
         return 0 if unit is None else unit.facts.block_bytes
 
     def admit(self, nexus: Nexus, lun: int, command: Command) -> Answer | None:
-        """The refusal, before data are fetched; None if the command may go on."""
+        """Check a command before its data is fetched.
+
+        Return an early result, or None to proceed.
+        """
         unit = self.units.get(lun)
         if unit is None or isinstance(command, ReportLuns):
             return self._speak(lun, command)
@@ -60,17 +66,17 @@ class Units:
     def execute(
         self, nexus: Nexus, lun: int, command: Command, buffers: Sequence[Buffer] = ()
     ) -> Answer | Work:
-        """The answer, or the work to be done before it."""
+        """Return the command's result, or the operations that must run first."""
         unit = self.units.get(lun)
         if unit is None or isinstance(command, ReportLuns):
             return self._speak(lun, command)
         return unit.execute(nexus, command, buffers)
 
     def failed(self, lun: int, deed: Deed, failure: Failure, block: int | None = None) -> Answer:
-        """The answer to a command whose deed failed; the rest of its work is dropped."""
+        """Return the result of a command whose operation failed. Its remaining ones are dropped."""
         return self.units[lun].failed(deed, failure, block)
 
-    # ---- in the target's name
+    # ---- commands that the target answers itself
 
     def _speak(self, lun: int, command: Command) -> Answer:
         match command:

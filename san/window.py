@@ -1,4 +1,4 @@
-"""The numbers of a session: which commands it takes, and how many answers it has given."""
+"""A session's sequence numbers: the CmdSN window and StatSN."""
 
 import enum
 
@@ -6,15 +6,15 @@ from protocol.iscsi.serial import after, distance, is_within
 
 
 class Place(enum.Enum):
-    """Where a command's number lies."""
+    """The position of a CmdSN relative to the window."""
 
-    NEXT = "its turn has come"
+    NEXT = "the next expected command"
     OUTSIDE = "outside the window: to be ignored"
-    GAP = "a command before it never came, and on one connection never will"
+    GAP = "an earlier command is missing, and cannot arrive later on a single connection"
 
 
 class Window:
-    """A session takes `depth` commands at once; each that ends makes room for one more."""
+    """A window of `depth` outstanding commands. It advances by one as each command ends."""
 
     __slots__ = ("exp_cmd_sn", "max_cmd_sn", "stat_sn")
 
@@ -24,7 +24,7 @@ class Window:
         self.stat_sn = stat_sn
 
     def take(self, cmd_sn: int) -> Place:
-        """A command that is not immediate has this number; if it is the next one it is taken."""
+        """Classify a non-immediate command's CmdSN, and consume it if it is the next one."""
         if not is_within(cmd_sn, self.exp_cmd_sn, self.max_cmd_sn):
             return Place.OUTSIDE
         if distance(self.exp_cmd_sn, cmd_sn):
@@ -36,7 +36,7 @@ class Window:
         self.max_cmd_sn = after(self.max_cmd_sn)
 
     def answered(self) -> int:
-        """The number of the answer that is being given."""
+        """Return the StatSN for the current response, and advance it."""
         stat_sn = self.stat_sn
         self.stat_sn = after(stat_sn)
         return stat_sn

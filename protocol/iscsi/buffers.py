@@ -1,4 +1,4 @@
-"""Memory for data on their way, without the zeros that nobody will see."""
+"""Allocation of data buffers that skips zeroing the large ones."""
 
 import numpy
 
@@ -6,7 +6,10 @@ ZEROED_BYTES_MAX = 32 << 10
 
 
 def fresh(size_bytes: int) -> memoryview:
-    """Writable, and of no content: whoever asks for it fills all of it before it is read."""
+    """Return a writable buffer with undefined content.
+
+    The caller must fill it before reading it.
+    """
     if size_bytes <= ZEROED_BYTES_MAX:
         return memoryview(bytearray(size_bytes))
     return numpy.empty(size_bytes, numpy.uint8).data

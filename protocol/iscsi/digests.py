@@ -1,4 +1,4 @@
-"""CRC32C as RFC 7143 section 13.1 wants it on the wire: four bytes, least significant first."""
+"""CRC32C digests in wire format (RFC 7143 section 13.1): four bytes, little-endian."""
 
 from collections.abc import Sequence
 from typing import TypeAlias
@@ -11,7 +11,7 @@ DIGEST_BYTES = 4
 
 
 def digest_of(*buffers: Buffer) -> bytes:
-    """The digest of the buffers in their order, as if they were one."""
+    """Return the digest of the concatenated buffers."""
     value = 0
     for buffer in buffers:
         value = crc32c(buffer, value)

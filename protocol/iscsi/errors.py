@@ -1,53 +1,40 @@
-"""What can be off with the bytes of an iSCSI peer; each ends the connection unless it says else.
-
-```text
-ProtocolError
-└── IscsiError
-    ├── BadPdu            a header, an additional header or a field that no rule allows
-    ├── PduTooBig         announces more data than was declared
-    ├── DigestMismatch    CRC32C of header or data is another than its bytes have
-    ├── BadText           key=value pairs that break the rules of text
-    ├── BadNegotiation    an answer or a value that the key does not allow
-    ├── BadName           no iSCSI name
-    └── BadChap           the peer did not prove that it knows the secret, or broke the dialogue
-```
-"""
+"""Protocol errors of an iSCSI peer. Each closes the connection unless documented otherwise."""
 
 from protocol.errors import ProtocolError
 
 
 class IscsiError(ProtocolError):
-    """The peer's bytes break a rule of iSCSI."""
+    """The peer violated the iSCSI protocol."""
 
 
 class BadPdu(IscsiError):
-    """A header, an additional header segment or a field that no rule allows."""
+    """An invalid header, additional header segment or field."""
 
 
 class PduTooBig(IscsiError):
-    """A data segment is announced that is longer than the receiver has declared to take."""
+    """A data segment exceeds the receiver's declared maximum length."""
 
 
 class DigestMismatch(IscsiError):
-    """CRC32C of a header or of data is another than its bytes have: the line corrupts."""
+    """The CRC32C of a header or data segment does not match: it was corrupted in transit."""
 
     def __init__(self, message: str, header: bytes | None = None) -> None:
         super().__init__(message)
         self.header = header
-        """The good header of a PDU whose data are bad, as a Reject wants it back."""
+        """The intact header of a PDU with corrupt data, to return in a Reject."""
 
 
 class BadText(IscsiError):
-    """Text that is no list of key=value pairs, or more of it than is allowed."""
+    """Text that is not a list of key=value pairs, or that exceeds a limit."""
 
 
 class BadNegotiation(IscsiError):
-    """A value that its key does not allow, or an answer that fits no offer."""
+    """A value that is invalid for its key, or an answer that does not match the offer."""
 
 
 class BadName(IscsiError):
-    """A name that is neither iqn., eui. nor naa., or breaks their rules."""
+    """A name that is not a valid iqn., eui. or naa. name."""
 
 
 class BadChap(IscsiError):
-    """The peer did not prove that it knows the secret, or broke the dialogue of CHAP."""
+    """The peer failed authentication or violated the CHAP exchange."""

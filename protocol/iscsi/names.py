@@ -1,4 +1,4 @@
-"""Names of initiators and targets (RFC 7143 section 4.2.7) and the numbers of LUNs in headers."""
+"""Initiator and target names (RFC 7143 section 4.2.7), and the LUN field of headers."""
 
 import re
 
@@ -12,20 +12,22 @@ _NAA = re.compile(r"naa\.([0-9A-Fa-f]{16}|[0-9A-Fa-f]{32})")
 
 
 def checked_name(name: str) -> str:
-    """The name in the case in which names are compared. Raises `BadName`."""
+    """Validate a name and return it in lower case for comparison. Raises `BadName`."""
     if len(name.encode()) > NAME_BYTES_MAX:
-        raise BadName(f"an iSCSI name of more than {NAME_BYTES_MAX} bytes: {name[:40]!r}...")
+        raise BadName(f"iSCSI name is longer than {NAME_BYTES_MAX} bytes: {name[:40]!r}...")
     lower = name.lower()
     if not (_IQN.fullmatch(lower) or _EUI.fullmatch(lower) or _NAA.fullmatch(lower)):
-        raise BadName(f"{name!r} is no iSCSI name: iqn.YYYY-MM.DOMAIN:NAME, eui.HEX or naa.HEX is")
+        raise BadName(
+            f"invalid iSCSI name {name!r}: expected iqn.YYYY-MM.DOMAIN:NAME, eui.HEX or naa.HEX"
+        )
     return lower
 
 
 def lun_field(lun: int) -> int:
-    """The eight bytes of a header for a LUN, as one number."""
+    """Encode a LUN as the 8-byte header field, as an integer."""
     return int.from_bytes(write_lun(lun), "big")
 
 
 def lun_number(field: int) -> int | None:
-    """The LUN that a header names; None where the addressing is one that nobody here uses."""
+    """Decode a header's LUN field. Return None for an unsupported addressing method."""
     return read_lun(field.to_bytes(8, "big"))

@@ -1,8 +1,8 @@
-"""Operational keys (RFC 7143 section 13): what one end offers, how the other answers, what holds.
+"""Negotiation of operational keys (RFC 7143 section 13).
 
-Both ends make a `Negotiation` of their wishes. The initiator sends `offer()`, the target gives it
-to `take` and sends back what that returns, the initiator takes the answers; `agreed` is then the
-same on both. Keys that nobody speaks of keep the default of the standard.
+Each side creates a `Negotiation` from its preferences. The initiator sends `offer()`, the target
+passes it to `take` and returns the replies, and the initiator passes those to `take`. Both then
+have matching `agreed` values. Keys that neither side mentions keep the standard's default.
 """
 
 import enum
@@ -17,14 +17,14 @@ _ANSWERS = {"Reject", "Irrelevant", "NotUnderstood"}
 
 
 class Rule(enum.Enum):
-    """How a key's value comes of two wishes."""
+    """A key's result function: how the two sides' values combine."""
 
-    LIST = "the first of the offerer's list that the other has, too"
+    LIST = "the first offered value that the other side supports"
     LEAST = "the smaller number"
     MOST = "the larger number"
     AND = "Yes if both say Yes"
     OR = "Yes if one says Yes"
-    DECLARED = "each end says its own"
+    DECLARED = "each side declares its value"
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,12 +67,12 @@ DECLARATIONS = frozenset(
         "SessionType",
     }
 )
-"""Keys that are said and not answered; who leads the login reads them."""
+"""Declarative keys, which get no reply. The login code reads them."""
 
 
 @dataclass(frozen=True, slots=True)
 class Wishes:
-    """What an end would like, the best first; the defaults suit error recovery level 0."""
+    """One side's preferred values, best first. The defaults suit error recovery level 0."""
 
     header_digest: tuple[str, ...] = ("None", "CRC32C")
     data_digest: tuple[str, ...] = ("None", "CRC32C")
@@ -106,7 +106,7 @@ class Wishes:
 
 @dataclass(frozen=True, slots=True)
 class Agreed:
-    """What holds for a session; `send_bytes_max` is what the peer takes in one segment."""
+    """A session's negotiated parameters. `send_bytes_max` is the peer's maximum segment length."""
 
     header_digest: bool = False
     data_digest: bool = False
@@ -122,13 +122,13 @@ class Agreed:
 
     @property
     def immediate_bytes_max(self) -> int:
-        """How much of a write may come with its command, for whom sends it."""
+        """The most immediate data that this side may send with a write command."""
         return min(self.first_burst_bytes_max, self.send_bytes_max) if self.immediate_data else 0
 
 
 @dataclass(slots=True)
 class Negotiation:
-    """One end's side of it. `take` raises `BadNegotiation` or `BadText`."""
+    """One side of a negotiation. `take` raises `BadNegotiation` or `BadText`."""
 
     wishes: Wishes
     _mine: dict[str, str] = field(init=False)
@@ -140,12 +140,12 @@ class Negotiation:
         self._mine = self.wishes.values()
 
     def offer(self) -> list[tuple[str, str]]:
-        """All wishes, to be sent once."""
+        """Return all preferences as an offer. Send it only once."""
         self._offered = set(self._mine)
         return list(self._mine.items())
 
     def declare(self) -> list[tuple[str, str]]:
-        """What an end says of itself even if nothing was offered; only once."""
+        """Return this side's declarations, unless they were already sent."""
         key = "MaxRecvDataSegmentLength"
         if key in self._offered:
             return []
@@ -153,7 +153,7 @@ class Negotiation:
         return [(key, self._mine[key])]
 
     def take(self, pairs: list[tuple[str, str]]) -> list[tuple[str, str]]:
-        """Offers and answers of the peer; what must be said to them."""
+        """Process the peer's offers and answers, and return the replies to send."""
         replies = []
         for name, value in pairs:
             if name in DECLARATIONS:
@@ -163,7 +163,7 @@ class Negotiation:
                 if value not in _ANSWERS:
                     replies.append((name, "NotUnderstood"))
             elif name in self._theirs:
-                raise BadNegotiation(f"{name} is negotiated twice")
+                raise BadNegotiation(f"{name} was negotiated twice")
             else:
                 self._theirs[name] = value
                 reply = self._settle(name, key, value)
@@ -173,7 +173,7 @@ class Negotiation:
 
     @property
     def awaited(self) -> frozenset[str]:
-        """Keys that were offered and not answered yet."""
+        """Keys that were offered but not yet answered."""
         declared = {"MaxRecvDataSegmentLength"}
         return frozenset(self._offered - self._theirs.keys() - declared)
 
@@ -199,21 +199,21 @@ class Negotiation:
         return self._settled.get(name, KEYS[name].default)
 
     def _settle(self, name: str, key: Key, value: str) -> str | None:
-        """Take one value; the reply to it if it was an offer."""
+        """Process one value. Return the reply if it was an offer."""
         if key.rule is Rule.DECLARED:
             read_number(name, value, key.least, key.most)
             return None
         if name in self._offered and value in _ANSWERS:
             if value == "Reject" and name in _NEEDED:
-                raise BadNegotiation(f"the peer rejects {name}={self._mine[name]}")
-            return None  # the default holds
+                raise BadNegotiation(f"the peer rejected {name}={self._mine[name]}")
+            return None  # the default applies
         result = combined(name, key, value, self._mine.get(name, key.default))
         if name not in self._offered:
             if result is not None:
                 self._settled[name] = result
             return result or "Reject"
         if result is None or result != _canonical(name, key, value):
-            raise BadNegotiation(f"{name}={value[:40]} is no answer to {self._mine[name]}")
+            raise BadNegotiation(f"{name}={value[:40]} is not a valid answer to {self._mine[name]}")
         self._settled[name] = result
         return None
 
@@ -222,7 +222,7 @@ _NEEDED = {"HeaderDigest", "DataDigest"}
 
 
 def combined(name: str, key: Key, theirs: str, mine: str) -> str | None:
-    """The value that comes of an offer and a wish; None where there is no common one."""
+    """Apply the key's result function. Return None if there is no common value."""
     if key.rule is Rule.LIST:
         own = mine.split(",")
         return next((choice for choice in theirs.split(",") if choice in own), None)

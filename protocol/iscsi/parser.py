@@ -1,9 +1,9 @@
-"""An incoming byte stream cut into PDUs, its payload copied at most once.
+"""An incremental PDU parser that copies payload at most once.
 
-Made for a protocol that reads into buffers: `get_buffer` says where the next bytes belong, `filled`
-how many came, `next_pdu` gives out one whole PDU at a time, so that what one PDU changes (digests
-after a login) counts for the next. The bulk of a large data segment is read straight into the
-buffer that `place` chose for it; small ones are copied out of the window that headers arrive in.
+It is designed for `asyncio.BufferedProtocol`: receive into `get_buffer()`, report the count to
+`filled`, then call `next_pdu`. PDUs are returned one at a time, so a setting that one changes
+(digests after a login) applies to the next. Most of a large data segment is received directly into
+the buffer that `place` returns; small segments are copied out of the header window.
 """
 
 from collections.abc import Callable
@@ -16,16 +16,21 @@ from protocol.iscsi.pdus import HEADER_BYTES, Pdu, ahs_bytes, data_bytes, decode
 
 WINDOW_BYTES = 64 << 10
 DATA_BYTES_DEFAULT = 8192
-"""What a side takes before it has declared anything else (MaxRecvDataSegmentLength)."""
+"""The default MaxRecvDataSegmentLength, which applies until a side declares another."""
 
 Place: TypeAlias = Callable[[Buffer, int], "memoryview | None"]
-"""Where the data behind a header belong, given the header and their length. None: wherever.
+"""Returns the receive buffer for a data segment, given its header and length, or None to allocate
+one.
 
-A place is as long as the data, and only the parser writes there until the PDU is out."""
+The buffer must have exactly that length. Only the parser may write to it until the PDU is returned.
+"""
 
 
 class PduParser:
-    """Feed it what arrives; ask for PDUs until there is none."""
+    """Parses a byte stream into PDUs.
+
+    After each `filled`, call `next_pdu` until it returns None.
+    """
 
     def __init__(
         self, data_bytes_max: int = DATA_BYTES_DEFAULT, place: Place | None = None
@@ -36,16 +41,16 @@ class PduParser:
         self.data_digest = False
         self._window = bytearray(WINDOW_BYTES)
         self._view = memoryview(self._window)
-        self._start = 0  # of what is not parsed yet
-        self._end = 0  # of what has arrived
-        self._header: bytes | None = None  # of the PDU whose data are arriving
+        self._start = 0  # start of the unparsed bytes
+        self._end = 0  # end of the received bytes
+        self._header: bytes | None = None  # header of the PDU being received
         self._ahs = b""
         self._data: memoryview = memoryview(b"")
-        self._missing = 0  # bytes of `_data` that have not arrived
-        self._straight = False  # the buffer that was given out last is `_data`'s
+        self._missing = 0  # bytes of `_data` still to receive
+        self._straight = False  # whether the last buffer returned is part of `_data`
 
     def get_buffer(self) -> memoryview:
-        """Where to write what arrives next. Never empty."""
+        """Return the buffer to receive into next. It is never empty."""
         self._straight = self._missing > 0 and self._start == self._end
         if self._straight:
             return self._data[-self._missing :]
@@ -58,14 +63,14 @@ class PduParser:
         return self._view[self._end :]
 
     def filled(self, count: int) -> None:
-        """The first `count` bytes of the buffer that was given out last have arrived."""
+        """Record that `count` bytes were received into the last buffer returned."""
         if self._straight:
             self._missing -= count
         else:
             self._end += count
 
     def next_pdu(self) -> Pdu | None:
-        """The next whole PDU, None if there is none yet. An `IscsiError` is the stream's end."""
+        """Return the next complete PDU, or None. After an `IscsiError` the stream is unusable."""
         header = self._header
         if header is None:
             header = self._take_header()
@@ -82,7 +87,7 @@ class PduParser:
         return self._finish(header)
 
     def feed(self, data: Buffer) -> list[Pdu]:
-        """All PDUs that `data` completes, for who has the bytes already."""
+        """Copy `data` into the parser and return all PDUs that it completes."""
         found: list[Pdu] = []
         rest = memoryview(data)
         while len(rest):
@@ -97,7 +102,7 @@ class PduParser:
 
     @property
     def is_between_pdus(self) -> bool:
-        """Whether the stream may end here without cutting a PDU."""
+        """Whether the stream is at a PDU boundary."""
         return self._header is None and self._start == self._end
 
     def _take_header(self) -> bytes | None:
@@ -110,27 +115,29 @@ class PduParser:
         length = HEADER_BYTES + extra
         digest = DIGEST_BYTES if self.header_digest else 0
         if have < length + digest:
-            if not digest:  # nobody waits for the rest of a header that is refused anyway
+            if not digest:  # reject an oversized PDU without waiting for the rest of its header
                 self._refuse_too_big(data_bytes(header))
             return None
         if digest and not is_digest_of(
             self._view[start + length : start + length + digest],
             [self._view[start : start + length]],
         ):
-            raise DigestMismatch("the header's digest is another than its bytes have")
+            raise DigestMismatch("header digest mismatch")
         self._ahs = bytes(self._view[start + HEADER_BYTES : start + length]) if extra else b""
         self._start = start + length + digest
         return header
 
     def _refuse_too_big(self, length: int) -> None:
         if length > self.data_bytes_max:
-            raise PduTooBig(f"a segment of {length} bytes, {self.data_bytes_max} were declared")
+            raise PduTooBig(
+                f"a segment of {length} bytes exceeds the declared limit of {self.data_bytes_max}"
+            )
 
     def _begin(self, header: bytes, length: int) -> None:
         self._refuse_too_big(length)
         place = self.place(header, length) if self.place is not None else None
         self._data = fresh(length) if place is None else place
-        assert len(self._data) == length, "a place of another length than the data"
+        assert len(self._data) == length, "the receive buffer's length differs from the segment's"
         self._header, self._missing = header, length
 
     def _fill(self) -> None:
@@ -150,7 +157,7 @@ class PduParser:
         if self.data_digest:
             behind = self._view[self._start : self._start + tail]
             if not is_digest_of(behind[padding:], [data, behind[:padding]]):
-                raise DigestMismatch("the data's digest is another than their bytes have", header)
+                raise DigestMismatch("data digest mismatch", header)
         self._start += tail
         self._header, self._data = None, memoryview(b"")
         return decode(header, self._ahs, data)

@@ -1,7 +1,7 @@
-"""What an initiator sends: one class for each PDU, and its header as 48 bytes.
+"""The PDUs that an initiator sends, one class each, with their 48-byte headers.
 
-`data` is what follows the header. A field is called as RFC 7143 section 11 calls it; reserved bits
-are written as zero and not looked at.
+`data` is the data segment. Field names follow RFC 7143 section 11. Reserved bits are written as
+zero and ignored on receipt.
 """
 
 import enum
@@ -15,14 +15,14 @@ NO_TAG = 0xFFFF_FFFF
 """The reserved tag: no task, or no transfer."""
 
 WORDS = Struct(">BBBBIQI7I")
-"""Opcode, flags, two bytes, lengths, LUN, task tag, and seven words of the opcode's own."""
+"""Opcode, flags, two bytes, lengths, LUN, task tag and seven opcode-specific 32-bit words."""
 COMMAND = Struct(">BBBBIQI3I16s")
 IMMEDIATE = 0x40
 FINAL = 0x80
 
 
 class Attribute(enum.IntEnum):
-    """How a task is ordered among others (SAM)."""
+    """The task attribute, which controls ordering (SAM)."""
 
     UNTAGGED = 0
     SIMPLE = 1
@@ -32,7 +32,7 @@ class Attribute(enum.IntEnum):
 
 
 class TaskFunction(enum.IntEnum):
-    """What a task management request asks for."""
+    """The function of a task management request."""
 
     ABORT_TASK = 1
     ABORT_TASK_SET = 2
@@ -52,7 +52,7 @@ class LogoutReason(enum.IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class NopOut:
-    """A ping (with a task tag), or the answer to one (with a transfer tag)."""
+    """A ping (with a task tag), or the reply to one (with a transfer tag)."""
 
     task_tag: int
     transfer_tag: int
@@ -70,7 +70,7 @@ class NopOut:
 
 @dataclass(frozen=True, slots=True)
 class ScsiCommand:
-    """A command, its first bytes of data with it if the session allows that."""
+    """A SCSI command, with immediate data if the session allows it."""
 
     lun: int
     task_tag: int
@@ -85,7 +85,7 @@ class ScsiCommand:
     immediate: bool = False
     data: Buffer = b""
     read_bytes: int | None = None
-    """Expected bytes of the reading half of a command that goes both ways."""
+    """The expected read length of a bidirectional command."""
 
     def header(self) -> bytes:
         opcode = 0x41 if self.immediate else 0x01
@@ -116,7 +116,7 @@ class TaskManagementRequest:
 
 @dataclass(frozen=True, slots=True)
 class LoginRequest:
-    """One step of a login; `isid` and `tsih` name the session that is to be."""
+    """One step of a login. `isid` and `tsih` identify the session."""
 
     isid: bytes
     tsih: int
@@ -160,7 +160,7 @@ class TextRequest:
 
 @dataclass(frozen=True, slots=True)
 class DataOut:
-    """Data of a write: unsolicited (no transfer tag) or as an R2T asked for them."""
+    """Write data, either unsolicited (no transfer tag) or in response to an R2T."""
 
     lun: int
     task_tag: int
@@ -195,7 +195,7 @@ class LogoutRequest:
 
 @dataclass(frozen=True, slots=True)
 class UnknownPdu:
-    """A PDU that this side has no meaning for (SNACK among them): to be rejected, not to die of."""
+    """A PDU with an unsupported opcode, such as SNACK. It is rejected but not fatal."""
 
     opcode: int
     task_tag: int

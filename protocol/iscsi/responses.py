@@ -1,7 +1,7 @@
-"""What a target sends: one class for each PDU, and its header as 48 bytes.
+"""The PDUs that a target sends, one class each, with their 48-byte headers.
 
-`stat_sn`, `exp_cmd_sn` and `max_cmd_sn` stand in each of them: what the target has answered, and
-the window of commands that it takes.
+Each carries the status sequence number `stat_sn` and the command window, `exp_cmd_sn` to
+`max_cmd_sn`.
 """
 
 import enum
@@ -15,7 +15,7 @@ _UNDERFLOW = 0x02
 
 
 class TaskAnswer(enum.IntEnum):
-    """How a task management request ended."""
+    """The response code of a task management request."""
 
     DONE = 0
     NO_TASK = 1
@@ -27,7 +27,7 @@ class TaskAnswer(enum.IntEnum):
 
 
 class LogoutAnswer(enum.IntEnum):
-    """How a logout ended; to recover connections takes an error recovery level above 0."""
+    """The response code of a logout. Connection recovery needs an error recovery level above 0."""
 
     DONE = 0
     NO_CONNECTION = 1
@@ -54,7 +54,7 @@ class AsyncEvent(enum.IntEnum):
 
 
 class LoginStatus(enum.IntEnum):
-    """Class and detail of a login's answer, as one number."""
+    """The status class and detail of a login response, as one number."""
 
     SUCCESS = 0x0000
     INITIATOR_ERROR = 0x0200
@@ -75,7 +75,7 @@ class LoginStatus(enum.IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class NopIn:
-    """The answer to a ping, or a ping of the target's own (then with a transfer tag)."""
+    """The reply to a ping, or a ping from the target (with a transfer tag)."""
 
     task_tag: int
     transfer_tag: int
@@ -92,7 +92,7 @@ class NopIn:
 
 @dataclass(frozen=True, slots=True)
 class ScsiResponse:
-    """The end of a command. A positive `residual` is an overflow, a negative one an underflow."""
+    """A command's status. A positive `residual` is an overflow, a negative one an underflow."""
 
     task_tag: int
     stat_sn: int
@@ -104,7 +104,7 @@ class ScsiResponse:
     residual: int = 0
     sense: bytes = b""
     data: Buffer = b""
-    """The segment as it travels; a receiver finds `sense` cut out of it."""
+    """The raw data segment. Empty after decoding if the segment held `sense`."""
 
     def segment(self) -> Buffer:
         if not self.sense:
@@ -179,7 +179,7 @@ class TextResponse:
 
 @dataclass(frozen=True, slots=True)
 class DataIn:
-    """Data of a read; the last one may carry a good status (`status` is None elsewhere)."""
+    """Read data. The last PDU may carry a GOOD status; otherwise `status` is None."""
 
     task_tag: int
     data_sn: int
@@ -222,7 +222,7 @@ class LogoutResponse:
 
 @dataclass(frozen=True, slots=True)
 class R2T:
-    """Ready to transfer: send `desired_bytes` of the write's data from `offset` on."""
+    """Ready To Transfer: requests `desired_bytes` of a write's data, starting at `offset`."""
 
     lun: int
     task_tag: int
@@ -262,7 +262,7 @@ class AsyncMessage:
 
 @dataclass(frozen=True, slots=True)
 class Reject:
-    """`data` begins with the 48 bytes of the header that is refused."""
+    """Rejects a PDU. `data` starts with the rejected 48-byte header."""
 
     reason: int
     stat_sn: int

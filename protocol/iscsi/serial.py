@@ -5,16 +5,16 @@ _HALF = 1 << 31
 
 
 def after(number: int, steps: int = 1) -> int:
-    """The number `steps` further on, around the end."""
+    """Return `number` advanced by `steps`, with wraparound."""
     return (number + steps) % _MODULUS
 
 
 def distance(start: int, end: int) -> int:
-    """Steps from `start` to `end`; negative where `end` comes before it."""
+    """Return the signed distance from `start` to `end`."""
     forward = (end - start) % _MODULUS
     return forward if forward < _HALF else forward - _MODULUS
 
 
 def is_within(number: int, first: int, last: int) -> bool:
-    """Whether `number` lies in the window from `first` to `last`; an empty one holds nothing."""
+    """Return whether `number` is in the inclusive window `first` to `last`, which may be empty."""
     return distance(first, number) >= 0 and distance(number, last) >= 0

@@ -1,4 +1,4 @@
-"""Lists of key=value pairs as logins and text requests carry them (RFC 7143 section 6.1)."""
+"""The key=value text format of login and text PDUs (RFC 7143 section 6.1)."""
 
 import re
 from collections.abc import Iterable
@@ -6,8 +6,8 @@ from collections.abc import Iterable
 from protocol.iscsi.digests import Buffer
 from protocol.iscsi.errors import BadText
 
-# RFC 7143 section 6.1 wants 8192 bytes of text to be taken, and 64 KiB by who knows long proofs of
-# identity. No value that is known here is as long as a segment before the negotiation.
+# RFC 7143 section 6.1 requires accepting 8192 bytes of text, or 64 KiB with long authentication
+# items. No supported value is as long as the default segment length.
 TEXT_BYTES_MAX = 64 << 10
 PAIRS_MAX = 256
 VALUE_BYTES_MAX = 8192
@@ -20,62 +20,62 @@ def write_text(pairs: Iterable[tuple[str, str]]) -> bytes:
 
 
 def read_text(data: Buffer) -> list[tuple[str, str]]:
-    """The pairs in their order, also those that come again. Raises `BadText`."""
+    """Parse the pairs in order, keeping duplicates. Raises `BadText`."""
     raw = bytes(data)
     if len(raw) > TEXT_BYTES_MAX:
-        raise BadText(f"a text of {len(raw)} bytes, at most {TEXT_BYTES_MAX} are taken")
+        raise BadText(f"text of {len(raw)} bytes exceeds the limit of {TEXT_BYTES_MAX}")
     try:
         text = raw.decode("utf-8")
     except UnicodeDecodeError as error:
-        raise BadText(f"the text is not UTF-8 from byte {error.start} on") from None
+        raise BadText(f"the text is not UTF-8 at byte {error.start}") from None
     found = []
     for piece in text.split("\0"):
         if not piece:
-            continue  # the end, and padding that a peer counted as text
+            continue  # the terminator, or padding that the peer counted as text
         key, sign, value = piece.partition("=")
         if not sign or not _KEY.fullmatch(key):
-            raise BadText(f"{piece[:40]!r} is no key=value")
+            raise BadText(f"{piece[:40]!r} is not a key=value pair")
         if len(value.encode()) > VALUE_BYTES_MAX:
             raise BadText(f"{key} has a value of more than {VALUE_BYTES_MAX} bytes")
         found.append((key, value))
         if len(found) > PAIRS_MAX:
-            raise BadText(f"more than {PAIRS_MAX} pairs in a text")
+            raise BadText(f"the text has more than {PAIRS_MAX} pairs")
     return found
 
 
 def read_once(pairs: Iterable[tuple[str, str]]) -> dict[str, str]:
-    """As a dictionary where no key may come twice. Raises `BadText`."""
+    """Convert pairs to a dictionary. Raises `BadText` for a duplicate key."""
     found: dict[str, str] = {}
     for key, value in pairs:
         if key in found:
-            raise BadText(f"{key} is there twice")
+            raise BadText(f"{key} appears twice")
         found[key] = value
     return found
 
 
 def read_number(key: str, text: str, least: int, most: int) -> int:
-    """A decimal or hexadecimal number within its bounds. Raises `BadText`."""
+    """Parse a decimal or hexadecimal number and check its bounds. Raises `BadText`."""
     if not _NUMBER.fullmatch(text):
-        raise BadText(f"{key}={text[:40]} is no number")
+        raise BadText(f"{key}={text[:40]} is not a number")
     number = int(text, 16 if text[:2] in ("0x", "0X") else 10)
     if not least <= number <= most:
-        raise BadText(f"{key}={number} is not within {least} and {most}")
+        raise BadText(f"{key}={number} is not between {least} and {most}")
     return number
 
 
 class TextCollector:
-    """Puts a text together that comes in several PDUs (the C bit), up to the limit."""
+    """Reassembles text that spans several PDUs (the C bit), up to the size limit."""
 
     def __init__(self) -> None:
         self._parts: list[bytes] = []
         self._bytes = 0
 
     def add(self, data: Buffer, more: bool) -> list[tuple[str, str]] | None:
-        """The pairs once nothing more is to come; None while the sender goes on."""
+        """Add a segment. Return the pairs after the last one, and None before it."""
         self._parts.append(bytes(data))
         self._bytes += len(data)
         if self._bytes > TEXT_BYTES_MAX or len(self._parts) > PAIRS_MAX:
-            raise BadText(f"a text of more than {TEXT_BYTES_MAX} bytes or {PAIRS_MAX} parts")
+            raise BadText(f"the text exceeds {TEXT_BYTES_MAX} bytes or {PAIRS_MAX} parts")
         if more:
             return None
         whole = b"".join(self._parts)

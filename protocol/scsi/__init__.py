@@ -1,1 +1,4 @@
-"""SCSI commands, their parameter data and sense as values: bytes to dataclasses and back."""
+"""SCSI commands, parameter data and sense data as dataclasses, with their wire encodings.
+
+Start at `commands`; `cdbs` encodes and decodes them. `persistent` covers persistent reservations.
+"""

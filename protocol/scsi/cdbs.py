@@ -1,4 +1,4 @@
-"""Command descriptor blocks: the bytes of a SCSI command, read and written."""
+"""Encoding and decoding of SCSI command descriptor blocks (CDBs)."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -32,7 +32,7 @@ DPO, FUA = 0x10, 0x08
 READ_CAPACITY16 = 0x10
 NACA = 0x04
 
-# By operation code: kind and form of the commands that name a range of blocks.
+# Command type and CDB length by operation code, for commands that address a block range.
 RANGES: dict[int, tuple[type, int]] = {
     0x08: (Read, 6),
     0x28: (Read, 10),
@@ -54,13 +54,13 @@ RANGES: dict[int, tuple[type, int]] = {
     0x93: (WriteSame, 16),
 }
 OPCODES = {kind: code for code, kind in RANGES.items()}
-# Where lba and number of blocks lie: (first byte, end) each.
+# Start and end offsets of the LBA and of the block count, by CDB length.
 PLACES = {10: (2, 6, 7, 9), 12: (2, 6, 6, 10), 16: (2, 10, 10, 14)}
 BLOCKS_OF_ZERO_IN_FORM_6 = 256
 
 
 def _length(opcode: int) -> int:
-    """The group in the top bits tells how long the block is."""
+    """Return the CDB length, given by the group code in the opcode's top bits."""
     return {0: 6, 1: 10, 2: 10, 4: 16, 5: 12}.get(opcode >> 5, 6)
 
 
@@ -69,19 +69,19 @@ def bad_field(byte: int, message: str) -> IllegalRequest:
 
 
 def read_command(cdb: bytes) -> Command:
-    """What the initiator wants; `IllegalRequest` if it is unknown here or cannot be."""
+    """Decode a CDB. Raises `IllegalRequest` if it is unsupported or invalid."""
     if not cdb:
-        raise IllegalRequest(INVALID_OPCODE, "The command block is empty.")
+        raise IllegalRequest(INVALID_OPCODE, "The CDB is empty.")
     opcode = cdb[0]
     length = _length(opcode)
     place = RANGES.get(opcode)
     reader = READERS.get(opcode)
     if place is None and reader is None:
-        raise IllegalRequest(INVALID_OPCODE, f"The operation {opcode:02x}h is not known here.")
+        raise IllegalRequest(INVALID_OPCODE, f"Operation code {opcode:02x}h is not supported.")
     if len(cdb) < length:
-        raise bad_field(len(cdb), f"The block of {opcode:02x}h has {len(cdb)} bytes, not {length}.")
+        raise bad_field(len(cdb), f"The CDB of {opcode:02x}h has {len(cdb)} bytes, not {length}.")
     if cdb[length - 1] & NACA:
-        raise bad_field(length - 1, "NACA is set, and automatic contingent allegiance is unknown.")
+        raise bad_field(length - 1, "NACA is set, but auto contingent allegiance is not supported.")
     if place is not None:
         return _read_range(cdb, *place)
     assert reader is not None
@@ -100,7 +100,7 @@ def _read_range(cdb: bytes, kind: type, form: int) -> Command:
     if kind is SynchronizeCache:
         return SynchronizeCache(lba, blocks, bool(flags & 0x02), form)
     if flags & 0xE0:
-        raise bad_field(1, "Protection information is asked for, and there is none on this unit.")
+        raise bad_field(1, "Protection information is not supported.")
     if kind is Read:
         return Read(lba, blocks, bool(flags & FUA), bool(flags & DPO), form)
     if kind is Write:
@@ -109,7 +109,7 @@ def _read_range(cdb: bytes, kind: type, form: int) -> Command:
         return _read_write_same(lba, blocks, flags, form)
     check = flags >> 1 & 0x03
     if check == 2 or (check == 3 and kind is WriteVerified):
-        raise bad_field(1, f"A byte check of {check} has no meaning here.")
+        raise bad_field(1, f"BYTCHK value {check} is not supported.")
     checked: type[Verify] | type[WriteVerified] = kind
     return checked(lba, blocks, check, bool(flags & DPO), form)
 
@@ -118,24 +118,24 @@ def _read_write_same(lba: int, blocks: int, flags: int, form: int) -> WriteSame:
     if flags & 0x06:
         raise bad_field(1, "The bits PBDATA and LBDATA are obsolete.")
     if flags & 0x11 and not flags & 0x08:
-        raise bad_field(1, "Without UNMAP neither an anchor nor missing data have a meaning.")
+        raise bad_field(1, "ANCHOR and NDOB require the UNMAP bit.")
     if flags & 0x01 and form == 10:
-        raise bad_field(1, "WRITE SAME (10) cannot do without data.")
+        raise bad_field(1, "WRITE SAME (10) does not support NDOB.")
     return WriteSame(lba, blocks, bool(flags & 0x08), bool(flags & 0x10), bool(flags & 0x01), form)
 
 
 def _read_inquiry(cdb: bytes) -> Command:
     if cdb[1] & 0xFE:
-        raise bad_field(1, "INQUIRY knows no other bit than EVPD.")
+        raise bad_field(1, "INQUIRY supports only the EVPD bit.")
     wants_page = cdb[1] & 1
     if cdb[2] and not wants_page:
-        raise bad_field(2, f"Page {cdb[2]:02x}h is asked for without the bit EVPD.")
+        raise bad_field(2, f"Page {cdb[2]:02x}h was requested without the EVPD bit.")
     return Inquiry(int.from_bytes(cdb[3:5], "big"), cdb[2] if wants_page else None)
 
 
 def _read_service_in(cdb: bytes) -> Command:
     if cdb[1] & 0x1F != READ_CAPACITY16:
-        raise bad_field(1, f"SERVICE ACTION IN (16) knows no action {cdb[1] & 0x1F:02x}h here.")
+        raise bad_field(1, f"SERVICE ACTION IN (16) does not support action {cdb[1] & 0x1F:02x}h.")
     return ReadCapacity16(int.from_bytes(cdb[10:14], "big"))
 
 
@@ -158,14 +158,14 @@ def _read_start_stop(cdb: bytes) -> Command:
 def _read_reserve_in(cdb: bytes) -> Command:
     action = cdb[1] & 0x1F
     if action > max(InAction):
-        raise bad_field(1, f"PERSISTENT RESERVE IN knows no action {action:02x}h.")
+        raise bad_field(1, f"PERSISTENT RESERVE IN does not support action {action:02x}h.")
     return PersistentReserveIn(InAction(action), int.from_bytes(cdb[7:9], "big"))
 
 
 def _read_reserve_out(cdb: bytes) -> Command:
     action = cdb[1] & 0x1F
     if action > max(OutAction):
-        raise bad_field(1, f"PERSISTENT RESERVE OUT knows no action {action:02x}h here.")
+        raise bad_field(1, f"PERSISTENT RESERVE OUT does not support action {action:02x}h.")
     length = int.from_bytes(cdb[5:9], "big")
     return PersistentReserveOut(OutAction(action), cdb[2] & 0x0F, length, cdb[2] >> 4)
 
@@ -187,7 +187,7 @@ READERS: dict[int, Callable[[bytes], Command]] = {
 
 
 def cdb(command: Command) -> bytes:
-    """The block that asks for it; numbers that do not fit are the caller's mistake."""
+    """Encode a command as a CDB. The caller must ensure that its values fit the fields."""
     match command:
         case Read() | Write() | WriteVerified() | WriteSame() | Verify() | SynchronizeCache():
             return _write_range(command)

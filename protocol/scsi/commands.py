@@ -1,4 +1,4 @@
-"""The SCSI commands that a disk of a cluster knows, as values."""
+"""The SCSI commands that a cluster disk supports, as dataclasses."""
 
 import enum
 from dataclasses import dataclass
@@ -8,14 +8,14 @@ from protocol.scsi.persistent import OUT_BYTES, InAction, OutAction
 
 @dataclass(frozen=True, slots=True)
 class TestUnitReady:
-    """Whether the unit takes commands for its medium; also how unit attentions are collected."""
+    """Check that the unit is ready. Also used to collect unit attentions."""
 
     __test__ = False
 
 
 @dataclass(frozen=True, slots=True)
 class RequestSense:
-    """The pending unit attention as data instead of as a failure."""
+    """Fetch the pending unit attention as data instead of as a failure."""
 
     allocation_bytes: int = 252
     descriptor: bool = False
@@ -23,7 +23,7 @@ class RequestSense:
 
 @dataclass(frozen=True, slots=True)
 class Inquiry:
-    """Who the unit is: the standard data without a page, else a page of vital product data."""
+    """Fetch the standard inquiry data, or a vital product data page if `page` is set."""
 
     allocation_bytes: int = 255
     page: int | None = None
@@ -31,7 +31,7 @@ class Inquiry:
 
 @dataclass(frozen=True, slots=True)
 class ReportLuns:
-    """Which units the target has."""
+    """List the target's logical units."""
 
     allocation_bytes: int = 4096
     select: int = 0
@@ -39,19 +39,19 @@ class ReportLuns:
 
 @dataclass(frozen=True, slots=True)
 class ReadCapacity10:
-    """Size in 32 bits."""
+    """Fetch the unit's size with a 32-bit LBA."""
 
 
 @dataclass(frozen=True, slots=True)
 class ReadCapacity16:
-    """Size in 64 bits, and how the unit treats blocks that were never written."""
+    """Fetch the unit's size with a 64-bit LBA, and its thin provisioning flags."""
 
     allocation_bytes: int = 32
 
 
 @dataclass(frozen=True, slots=True)
 class Read:
-    """`blocks` from `lba`. `form` is the length of the command block: 6, 10, 12 or 16 bytes."""
+    """Read `blocks` from `lba`. `form` is the CDB length: 6, 10, 12 or 16 bytes."""
 
     lba: int
     blocks: int
@@ -62,7 +62,7 @@ class Read:
 
 @dataclass(frozen=True, slots=True)
 class Write:
-    """`blocks` from `lba`; with `fua` they are on stable storage before the answer."""
+    """Write `blocks` at `lba`. With `fua`, they reach stable storage before the response."""
 
     lba: int
     blocks: int
@@ -73,7 +73,7 @@ class Write:
 
 @dataclass(frozen=True, slots=True)
 class WriteVerified:
-    """A write that is read back before the answer."""
+    """Write blocks and read them back before the response."""
 
     lba: int
     blocks: int
@@ -84,7 +84,7 @@ class WriteVerified:
 
 @dataclass(frozen=True, slots=True)
 class WriteSame:
-    """One block again and again, or blocks given back if `unmap`; zero blocks mean to the end."""
+    """Fill a range with one block, or deallocate it if `unmap`. Zero `blocks` means to the end."""
 
     lba: int
     blocks: int
@@ -96,7 +96,7 @@ class WriteSame:
 
 @dataclass(frozen=True, slots=True)
 class Verify:
-    """Whether the blocks can be read, and with `byte_check` whether they are the given ones."""
+    """Check that the blocks are readable and, with `byte_check`, that they match the data sent."""
 
     lba: int
     blocks: int
@@ -107,7 +107,7 @@ class Verify:
 
 @dataclass(frozen=True, slots=True)
 class SynchronizeCache:
-    """All that was written there is on stable storage before the answer; zero blocks mean all."""
+    """Flush the range to stable storage before the response. Zero `blocks` means all."""
 
     lba: int = 0
     blocks: int = 0
@@ -117,14 +117,14 @@ class SynchronizeCache:
 
 @dataclass(frozen=True, slots=True)
 class Unmap:
-    """Gives blocks back; the ranges are in the parameter list."""
+    """Deallocate the block ranges in the parameter list."""
 
     parameter_bytes: int
     anchor: bool = False
 
 
 class PageControl(enum.IntEnum):
-    """Which values of a mode page are meant."""
+    """Selects which values of a mode page to return."""
 
     CURRENT = 0
     CHANGEABLE = 1
@@ -134,7 +134,7 @@ class PageControl(enum.IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class ModeSense:
-    """How the unit is set; `form` is 6 or 10."""
+    """Fetch mode pages. `form` is the CDB length: 6 or 10."""
 
     page: int
     allocation_bytes: int = 255
@@ -146,7 +146,7 @@ class ModeSense:
 
 @dataclass(frozen=True, slots=True)
 class StartStopUnit:
-    """Spins a disk up or down; a file has nothing to spin."""
+    """Spin a disk up or down. Has no effect on a file-backed unit."""
 
     start: bool = True
     load_eject: bool = False
@@ -156,7 +156,7 @@ class StartStopUnit:
 
 @dataclass(frozen=True, slots=True)
 class PersistentReserveIn:
-    """Asks for keys, the reservation, what the unit can do of it, or all of it."""
+    """Fetch the keys, the reservation, the capabilities or the full status."""
 
     action: InAction
     allocation_bytes: int = 8192
@@ -164,7 +164,7 @@ class PersistentReserveIn:
 
 @dataclass(frozen=True, slots=True)
 class PersistentReserveOut:
-    """Registers, reserves, releases, preempts or clears. `kind` is the type of reservation."""
+    """Register, reserve, release, preempt or clear. `kind` is the reservation type."""
 
     action: OutAction
     kind: int = 0
@@ -194,7 +194,7 @@ Command = (
 
 
 def data_out_bytes(command: Command, block_bytes: int) -> int:
-    """How much the initiator sends along."""
+    """Return the number of data bytes that the initiator sends with the command."""
     match command:
         case Write(blocks=blocks) | WriteVerified(blocks=blocks):
             return blocks * block_bytes

@@ -1,4 +1,4 @@
-"""What is wrong with SCSI bytes, seen from the target and seen from the initiator."""
+"""SCSI errors raised by the target and by the initiator."""
 
 from typing import TYPE_CHECKING
 
@@ -9,7 +9,7 @@ if TYPE_CHECKING:
 
 
 class IllegalRequest(ClusterError):
-    """The command or its parameters break a rule; nothing was done, and `sense` says why."""
+    """The command or its parameters are invalid. Nothing was done; `sense` gives the reason."""
 
     definite = True
 
@@ -19,10 +19,10 @@ class IllegalRequest(ClusterError):
 
 
 class ReservationConflict(ClusterError):
-    """A persistent reservation, or a key that does not fit, forbids this nexus the command."""
+    """A persistent reservation or a mismatched key denies the command to this nexus."""
 
     definite = True
 
 
 class BadResponse(ProtocolError):
-    """What a target answered is no answer to the command."""
+    """The target's response is malformed or does not match the command."""

@@ -1,4 +1,4 @@
-"""Who a unit is: standard inquiry data and the pages of vital product data (SPC-4, SBC-3)."""
+"""Standard inquiry data and vital product data (VPD) pages (SPC-4, SBC-3)."""
 
 import struct
 from dataclasses import dataclass
@@ -17,13 +17,13 @@ PAGES = (SUPPORTED, SERIAL, DESIGNATORS, LIMITS, CHARACTERISTICS, PROVISIONING)
 STANDARD_BYTES = 74
 SPC4 = 6
 NO_UNIT = 0x7F
-"""Peripheral qualifier 3, type 1Fh: the target has nothing under this number."""
+"""Peripheral qualifier 3, type 1Fh: there is no unit at this LUN."""
 VERSIONS = (0x00A0, 0x0960, 0x0460, 0x04C0)
-"""What the unit claims to follow: SAM-5, iSCSI, SPC-4, SBC-3."""
+"""Version descriptors: SAM-5, iSCSI, SPC-4, SBC-3."""
 NAA, PORT_NUMBER, NAME = 3, 4, 8
 NO_ROTATION = 1
 LBPU, LBPWS, LBPWS10, LBPRZ = 0x80, 0x40, 0x20, 0x04
-"""UNMAP and WRITE SAME of either form give blocks back, which then read as zeros (SBC-3)."""
+"""UNMAP and both forms of WRITE SAME deallocate blocks, which then read as zeros (SBC-3)."""
 THIN = 2
 
 
@@ -37,7 +37,7 @@ def _words(data: bytes) -> str:
 
 @dataclass(frozen=True, slots=True)
 class StandardInquiry:
-    """Vendor, product and revision; `present` is False where the target has no such unit."""
+    """Vendor, product and revision. `present` is False if the target has no such unit."""
 
     vendor: str = "HVLAB"
     product: str = "VIRTUAL DISK"
@@ -56,7 +56,9 @@ class StandardInquiry:
     @classmethod
     def read(cls, data: bytes) -> "StandardInquiry":
         if len(data) < 36:
-            raise BadResponse(f"Standard inquiry data have at least 36 bytes, not {len(data)}.")
+            raise BadResponse(
+                f"Standard inquiry data must have at least 36 bytes, not {len(data)}."
+            )
         vendor, product, revision = data[8:16], data[16:32], data[32:36]
         return cls(_words(vendor), _words(product), _words(revision), data[0] >> 5 == 0)
 
@@ -66,15 +68,15 @@ def write_page(page: int, body: bytes) -> bytes:
 
 
 def read_page(page: int, data: bytes) -> bytes:
-    """What the page says, without its head."""
+    """Return the body of a VPD page without its header."""
     if len(data) < 4 or data[1] != page:
-        raise BadResponse(f"The answer is not page {page:02x}h of vital product data.")
+        raise BadResponse(f"The response is not VPD page {page:02x}h.")
     return bytes(data[4 : 4 + int.from_bytes(data[2:4], "big")])
 
 
 @dataclass(frozen=True, slots=True)
 class SupportedPages:
-    """Page 00: which pages there are."""
+    """Page 00h: the supported VPD pages."""
 
     pages: tuple[int, ...] = PAGES
 
@@ -88,7 +90,7 @@ class SupportedPages:
 
 @dataclass(frozen=True, slots=True)
 class SerialNumber:
-    """Page 80."""
+    """Page 80h: the unit serial number."""
 
     serial: str
 
@@ -102,7 +104,7 @@ class SerialNumber:
 
 @dataclass(frozen=True, slots=True)
 class Designators:
-    """Page 83: the unit's id `naa` in hex, and through which port it was asked."""
+    """Page 83h: the unit's `naa` id in hex, and the target port that received the inquiry."""
 
     naa: str
     port: int | None = None
@@ -133,19 +135,19 @@ class Designators:
                     name = _words(body)
             rest = rest[4 + rest[3] :]
         if naa is None:
-            raise BadResponse("Page 83h gives the unit no NAA id, and disks are told apart by it.")
+            raise BadResponse("Page 83h has no NAA id, which is needed to identify the disk.")
         return cls(naa, port, name)
 
 
 def _designator(code: int, kind: int, body: bytes) -> bytes:
-    """`code`: protocol and code set; `kind`: association and type."""
+    """Encode a designator. `code` is protocol and code set; `kind` is association and type."""
     valid = 0x80 if code & 0xF0 else 0
     return bytes([code, kind | valid, 0, len(body)]) + body
 
 
 @dataclass(frozen=True, slots=True)
 class BlockLimits:
-    """Page B0, in blocks; 0 sets no limit."""
+    """Page B0h: limits in blocks. 0 means no limit."""
 
     transfer_max: int = 0
     transfer_optimal: int = 0
@@ -171,10 +173,10 @@ class BlockLimits:
 
 
 def characteristics() -> bytes:
-    """Page B1: a unit that does not rotate."""
+    """Encode page B1h for a non-rotating medium."""
     return write_page(CHARACTERISTICS, struct.pack(">H58x", NO_ROTATION))
 
 
 def provisioning() -> bytes:
-    """Page B2: how blocks are given back, and that the unit is thin."""
+    """Encode page B2h: thin provisioning and the supported ways to deallocate blocks."""
     return write_page(PROVISIONING, bytes([0, LBPU | LBPWS | LBPWS10 | LBPRZ, THIN, 0]))

@@ -1,4 +1,4 @@
-"""Mode pages: that writes may wait in a cache, and how tasks and sense data are treated."""
+"""The caching and control mode pages."""
 
 import struct
 
@@ -11,7 +11,7 @@ WRITE_CACHE = 0x04
 TELLS_ABORTED_TASKS = 0x40
 KNOWS_FUA, IS_READ_ONLY = 0x10, 0x80
 
-# Without page code and length. Control: tasks may be reordered, aborted ones are answered.
+# Page bodies without code and length. Control: tasks may be reordered; aborted ones get a status.
 PAGES = {
     CACHING: bytes([WRITE_CACHE, *bytes(17)]),
     CONTROL: bytes([0, 0x10, 0, TELLS_ABORTED_TASKS, 0, 0, 0xFF, 0xFF, 0, 0]),
@@ -19,16 +19,16 @@ PAGES = {
 
 
 def write_modes(asked: ModeSense, blocks: int, block_bytes: int, read_only: bool = False) -> bytes:
-    """The pages asked for behind their head; none of them can be changed."""
+    """Encode the MODE SENSE header and the requested pages. No value is changeable."""
     if asked.control is PageControl.SAVED:
-        raise IllegalRequest(SAVING_NOT_SUPPORTED, "Mode pages are not saved here.")
+        raise IllegalRequest(SAVING_NOT_SUPPORTED, "Saved mode pages are not supported.")
     wanted = list(PAGES) if asked.page == ALL_PAGES else [asked.page]
     known = [page for page in wanted if page in PAGES]
     if not known or asked.subpage not in (0, ALL_SUBPAGES):
         raise IllegalRequest(
             INVALID_FIELD_IN_CDB,
-            f"There is no mode page {asked.page:02x}h/{asked.subpage:02x}h here, "
-            f"but {CACHING:02x}h and {CONTROL:02x}h.",
+            f"Mode page {asked.page:02x}h/{asked.subpage:02x}h is not supported: expected "
+            f"{CACHING:02x}h or {CONTROL:02x}h.",
         )
     body = b"".join(_page(page, asked.control) for page in known)
     device = KNOWS_FUA | (IS_READ_ONLY if read_only else 0)

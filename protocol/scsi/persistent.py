@@ -1,4 +1,4 @@
-"""Persistent reservations on the wire: what is asked, and what is answered (SPC-4, 6.15, 6.16)."""
+"""Parameter data of PERSISTENT RESERVE IN and OUT (SPC-4, 6.15 and 6.16)."""
 
 import enum
 import struct
@@ -10,16 +10,16 @@ from protocol.scsi.sense import INVALID_FIELD_IN_PARAMETERS, PARAMETER_LIST_LENG
 OUT_BYTES = 24
 SPECIFY_PORTS, ALL_PORTS, PERSISTS = 0x08, 0x04, 0x01
 ISCSI_PORT = 0x45
-"""A transport id that names an iSCSI initiator port: format 01b, protocol 5."""
+"""First byte of the transport id of an iSCSI initiator port: format 01b, protocol 5."""
 
 TRANSPORT_ID_BYTES_MIN = 24
 CAPABILITY_BYTES = 8
 TYPES_KNOWN = 0xEA01
-"""One bit for each type of reservation, as REPORT CAPABILITIES shows them."""
+"""The type mask of REPORT CAPABILITIES: one bit per supported reservation type."""
 
 
 class InAction(enum.IntEnum):
-    """What PERSISTENT RESERVE IN asks for."""
+    """Service actions of PERSISTENT RESERVE IN."""
 
     READ_KEYS = 0
     READ_RESERVATION = 1
@@ -28,7 +28,7 @@ class InAction(enum.IntEnum):
 
 
 class OutAction(enum.IntEnum):
-    """What PERSISTENT RESERVE OUT wants done."""
+    """Service actions of PERSISTENT RESERVE OUT."""
 
     REGISTER = 0
     RESERVE = 1
@@ -40,7 +40,7 @@ class OutAction(enum.IntEnum):
 
 
 class Kind(enum.IntEnum):
-    """Types of reservation. A cluster's disks are held with WRITE_REGISTRANTS."""
+    """Reservation types. Cluster disks are reserved with WRITE_REGISTRANTS."""
 
     WRITE_EXCLUSIVE = 1
     EXCLUSIVE_ACCESS = 3
@@ -51,17 +51,17 @@ class Kind(enum.IntEnum):
 
     @property
     def held_by_all(self) -> bool:
-        """Every registrant is its holder."""
+        """Whether every registrant is a reservation holder."""
         return self in (Kind.WRITE_ALL_REGISTRANTS, Kind.ACCESS_ALL_REGISTRANTS)
 
     @property
     def for_registrants(self) -> bool:
-        """Whoever is registered may do what the holder may."""
+        """Whether every registrant has the same access as the holder."""
         return self >= Kind.WRITE_REGISTRANTS
 
     @property
     def guards_reads(self) -> bool:
-        """Those without access may not even read."""
+        """Whether the reservation also denies reads to excluded nexuses."""
         return self in (
             Kind.EXCLUSIVE_ACCESS,
             Kind.ACCESS_REGISTRANTS,
@@ -71,7 +71,7 @@ class Kind(enum.IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class OutParameters:
-    """What is sent along with PERSISTENT RESERVE OUT; a key of 0 is no key."""
+    """The parameter list of PERSISTENT RESERVE OUT. A key of 0 means no key."""
 
     key: int = 0
     action_key: int = 0
@@ -104,7 +104,7 @@ class OutParameters:
 def _short(length: int) -> IllegalRequest:
     return IllegalRequest(
         PARAMETER_LIST_LENGTH,
-        f"The parameters have {length} bytes, and without a list of ports must have {OUT_BYTES}.",
+        f"The parameter list has {length} bytes; without ports it must have {OUT_BYTES}.",
     )
 
 
@@ -119,7 +119,7 @@ def _read_ports(data: bytes) -> tuple[str, ...]:
     rest = data[OUT_BYTES + 4 :]
     if announced != len(rest):
         raise IllegalRequest(
-            PARAMETER_LIST_LENGTH, f"{announced} bytes of ports are announced, {len(rest)} came."
+            PARAMETER_LIST_LENGTH, f"The port list announces {announced} bytes but has {len(rest)}."
         )
     ports = []
     while rest:
@@ -133,22 +133,22 @@ def _read_ports(data: bytes) -> tuple[str, ...]:
 
 
 def write_transport_id(port: str) -> bytes:
-    """Of an iSCSI initiator port, `name,i,0xISID`: padded with zeros to a multiple of four."""
+    """Encode an iSCSI initiator port, `name,i,0xISID`, zero-padded to a multiple of four bytes."""
     text = port.encode() + b"\0"
     text = text.ljust(max(20, -(-len(text) // 4) * 4), b"\0")
     return bytes([ISCSI_PORT, 0, *len(text).to_bytes(2, "big")]) + text
 
 
 def read_transport_id(data: bytes) -> tuple[str, int]:
-    """The first port in these bytes, and how many of them it takes."""
+    """Decode the first transport id. Return the port name and the number of bytes consumed."""
     if len(data) < TRANSPORT_ID_BYTES_MIN:
-        raise BadResponse(f"A transport id has {TRANSPORT_ID_BYTES_MIN} bytes, not {len(data)}.")
+        raise BadResponse(f"A transport id needs {TRANSPORT_ID_BYTES_MIN} bytes, not {len(data)}.")
     if data[0] != ISCSI_PORT:
-        raise BadResponse(f"The transport id {data[0]:02x}h names no iSCSI initiator port.")
+        raise BadResponse(f"Transport id type {data[0]:02x}h is not an iSCSI initiator port.")
     length = 4 + int.from_bytes(data[2:4], "big")
     text, end, _ = data[4:length].partition(b"\0")
     if length < TRANSPORT_ID_BYTES_MIN or length % 4 or length > len(data) or not end:
-        raise BadResponse("The name in a transport id does not end within it.")
+        raise BadResponse("A transport id has an invalid length or an unterminated name.")
     try:
         return text.decode(), length
     except UnicodeDecodeError:
@@ -157,7 +157,7 @@ def read_transport_id(data: bytes) -> tuple[str, int]:
 
 @dataclass(frozen=True, slots=True)
 class Keys:
-    """Every registration's key, in the order of registration; nexuses may share one."""
+    """The key of every registration, in registration order. Nexuses may share a key."""
 
     generation: int
     keys: tuple[int, ...] = ()
@@ -174,7 +174,7 @@ class Keys:
 
 @dataclass(frozen=True, slots=True)
 class Reservation:
-    """The reservation, if there is one. One that all registrants hold shows the key 0."""
+    """The current reservation, if any. An all-registrants reservation reports key 0."""
 
     generation: int
     key: int = 0
@@ -191,14 +191,14 @@ class Reservation:
         if not body:
             return cls(generation)
         if len(body) < 16:
-            raise BadResponse(f"A reservation is described by 16 bytes, not {len(body)}.")
+            raise BadResponse(f"A reservation descriptor needs 16 bytes, not {len(body)}.")
         key, kind = struct.unpack_from(">Q4xxB", body)
         return cls(generation, key, _kind(kind))
 
 
 @dataclass(frozen=True, slots=True)
 class Capabilities:
-    """What of persistent reservations a unit knows, and whether they now outlive its power."""
+    """A unit's reservation capabilities, and whether its state currently survives power loss."""
 
     lists_ports: bool = True
     all_ports: bool = True
@@ -213,7 +213,7 @@ class Capabilities:
     @classmethod
     def read(cls, data: bytes) -> "Capabilities":
         if len(data) < CAPABILITY_BYTES:
-            raise BadResponse(f"Capabilities have {CAPABILITY_BYTES} bytes, not {len(data)}.")
+            raise BadResponse(f"Capability data needs {CAPABILITY_BYTES} bytes, not {len(data)}.")
         first, second = data[2], data[3]
         return cls(bool(first & 8), bool(first & 4), bool(first & 1), bool(second & 1))
 
@@ -252,7 +252,7 @@ class FullStatus:
         found = []
         while body:
             if len(body) < 24:
-                raise BadResponse("A registration in READ FULL STATUS ends before it is whole.")
+                raise BadResponse("A registration in READ FULL STATUS is truncated.")
             key, flags, kind, target_port, length = struct.unpack_from(">Q4xBB4xHI", body)
             port, _ = read_transport_id(body[24 : 24 + length])
             holds = _kind(kind) if flags & 1 else None
@@ -265,12 +265,12 @@ def _kind(octet: int) -> Kind:
     try:
         return Kind(octet & 0x0F)
     except ValueError:
-        raise BadResponse(f"There is no type of reservation {octet & 0x0F}.") from None
+        raise BadResponse(f"Unknown reservation type {octet & 0x0F}.") from None
 
 
 def _read_head(data: bytes) -> tuple[int, bytes]:
-    """The generation, and as much of the list as came: an initiator may have asked for less."""
+    """Return the generation and the list, which the allocation length may have truncated."""
     if len(data) < 8:
-        raise BadResponse(f"The answer has {len(data)} bytes, and begins with 8.")
+        raise BadResponse(f"The response has {len(data)} bytes; its header needs 8.")
     generation, length = struct.unpack_from(">II", data)
     return generation, bytes(data[8 : 8 + length])

@@ -12,7 +12,7 @@ INFORMATION_DESCRIPTOR, KEY_SPECIFIC_DESCRIPTOR = 0x00, 0x02
 
 
 class SenseKey(enum.IntEnum):
-    """The kind of failure; what a host does next depends on it."""
+    """The failure category, which determines how a host reacts."""
 
     NO_SENSE = 0x0
     RECOVERED_ERROR = 0x1
@@ -33,7 +33,7 @@ class SenseKey(enum.IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Sense:
-    """One failure. `information` is mostly the block it happened at; `field` the offending byte."""
+    """One failure. `information` is usually the failing block; `field` is the offending byte."""
 
     key: SenseKey
     asc: int
@@ -45,17 +45,17 @@ class Sense:
 
     @property
     def code(self) -> int:
-        """Additional sense code and its qualifier as one number, as people write them: 0x2a05."""
+        """The additional sense code and qualifier as one number, such as 0x2a05."""
         return self.asc << 8 | self.ascq
 
     @property
     def name(self) -> str:
-        """In the standard's words where they are known here."""
+        """A description in the standard's wording, if the code is known."""
         kind = self.key.name.lower().replace("_", " ")
         return f"{kind}: {NAMES.get(self.code, 'additional sense')} ({self.code:04x}h)"
 
     def at(self, information: int) -> "Sense":
-        """The same, at this block."""
+        """Return a copy with `information` set to this block."""
         return replace(self, information=information)
 
 
@@ -133,7 +133,7 @@ NAMES = {
 
 
 def fixed(sense: Sense) -> bytes:
-    """In the fixed format, which every host understands; it carries 32 bits of information."""
+    """Encode in the fixed format, which all hosts support. It holds 32 bits of information."""
     data = bytearray(FIXED_BYTES)
     data[0] = FIXED_DEFERRED if sense.deferred else FIXED_CURRENT
     if sense.information is not None and sense.information < 1 << 32:
@@ -147,7 +147,7 @@ def fixed(sense: Sense) -> bytes:
 
 
 def descriptor(sense: Sense) -> bytes:
-    """In the descriptor format, with 64 bits of information."""
+    """Encode in the descriptor format, which holds 64 bits of information."""
     tail = b""
     if sense.information is not None:
         tail += bytes([INFORMATION_DESCRIPTOR, 0x0A, 0x80, 0])
@@ -165,16 +165,16 @@ def _key_specific(sense: Sense) -> bytes:
 
 
 def read_sense(data: bytes) -> Sense:
-    """Either format; what a target cut off at the end counts as zero."""
+    """Decode either format. Truncated fields read as zero."""
     if not data:
-        raise BadResponse("The sense data are empty, and must hold at least a response code.")
+        raise BadResponse("The sense data is empty; it needs at least a response code.")
     match data[0] & 0x7F:
         case 0x70 | 0x71:
             return _read_fixed(data)
         case 0x72 | 0x73:
             return _read_descriptor(data)
         case kind:
-            raise BadResponse(f"Sense data begin with {kind:02x}h, and may with 70h to 73h only.")
+            raise BadResponse(f"Invalid sense response code {kind:02x}h: expected 70h to 73h.")
 
 
 def _read_fixed(data: bytes) -> Sense:
@@ -208,7 +208,7 @@ def _read_descriptor(data: bytes) -> Sense:
 
 
 def _key(octet: int) -> SenseKey:
-    """Of the low half of a byte; what no standard gives a meaning to counts as vendor specific."""
+    """Decode the sense key in the low four bits. Undefined values map to VENDOR_SPECIFIC."""
     try:
         return SenseKey(octet & 0x0F)
     except ValueError:

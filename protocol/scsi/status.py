@@ -1,10 +1,10 @@
-"""How a SCSI command ended, in one byte (SAM-5)."""
+"""SCSI status codes (SAM-5)."""
 
 import enum
 
 
 class Status(enum.IntEnum):
-    """What a target answers; details of CHECK CONDITION are in the sense data."""
+    """A command's status. The sense data gives the details of CHECK CONDITION."""
 
     GOOD = 0x00
     CHECK_CONDITION = 0x02

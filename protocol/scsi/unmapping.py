@@ -1,4 +1,4 @@
-"""The parameter list of UNMAP: ranges of blocks to give back."""
+"""The parameter list of UNMAP: the block ranges to deallocate."""
 
 import struct
 
@@ -9,7 +9,7 @@ HEAD_BYTES = 8
 RANGE_BYTES = 16
 
 Ranges = tuple[tuple[int, int], ...]
-"""First block and number of blocks, each."""
+"""Pairs of first block and block count."""
 
 
 def write_ranges(ranges: Ranges) -> bytes:
@@ -18,12 +18,12 @@ def write_ranges(ranges: Ranges) -> bytes:
 
 
 def read_ranges(data: bytes) -> Ranges:
-    """All whole ranges; an empty list is no mistake."""
+    """Decode all complete ranges. An empty list is valid."""
     if not data:
         return ()
     if len(data) < HEAD_BYTES:
         raise IllegalRequest(
-            PARAMETER_LIST_LENGTH, f"UNMAP's list begins with {HEAD_BYTES} bytes, not {len(data)}."
+            PARAMETER_LIST_LENGTH, f"The UNMAP header needs {HEAD_BYTES} bytes, not {len(data)}."
         )
     (announced,) = struct.unpack_from(">H", data, 2)
     body = data[HEAD_BYTES : HEAD_BYTES + announced]

@@ -1,1 +1,4 @@
-"""Sockets, LUN files and the log of writes: what acts, and decides nothing."""
+"""The SAN's I/O layer: sockets, LUN files, the write log and the admin socket.
+
+Start at `program`, which sets up the process, then `target`, which executes the core's actions.
+"""

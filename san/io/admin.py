@@ -1,4 +1,4 @@
-"""How a lab hurts the san: one JSON object a line on a socket in its state folder."""
+"""Fault injection for the SAN: one JSON object per line on a Unix socket in its state directory."""
 
 import asyncio
 import json
@@ -13,7 +13,7 @@ Words = dict[str, Any]
 
 
 class Admin:
-    """Answers each line with one: `cut`, `heal`, `slow`, `show`."""
+    """Serves the commands `cut`, `heal`, `slow` and `show`, with one reply line per request."""
 
     def __init__(self, target: Target) -> None:
         self._target = target
@@ -34,7 +34,7 @@ class Admin:
                 writer.write(json.dumps(self.answer(line)).encode() + b"\n")
                 await writer.drain()
         except (ConnectionError, ValueError):
-            pass  # it left, or sent a line without an end: there is nobody to answer
+            pass  # the client disconnected or sent an overlong line
         finally:
             writer.close()
 
@@ -49,7 +49,7 @@ class Admin:
             words = json.loads(line)
             return deeds[words["do"]](words)
         except (ValueError, TypeError, KeyError) as error:
-            return {"error": f"not understood ({error!r}): do cut, heal, slow or show"}
+            return {"error": f"invalid request ({error!r}): expected cut, heal, slow or show"}
 
     def _cut(self, words: Words) -> Words:
         source, portal = str(words["from"]), words.get("portal")
@@ -85,5 +85,5 @@ class Admin:
 
 
 def _clear(path: Path) -> None:
-    """What an earlier life has left, which did not end in order."""
+    """Remove a socket file left by an unclean shutdown."""
     path.unlink(missing_ok=True)

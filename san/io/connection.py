@@ -1,4 +1,4 @@
-"""One TCP connection of an initiator: bytes into PDUs, PDUs into one write for each turn."""
+"""An initiator's TCP connection: parses incoming PDUs and batches outgoing ones into one write."""
 
 import asyncio
 import socket
@@ -15,14 +15,14 @@ from san.events import BytesBroke, ConnectionLost, PduArrived
 if TYPE_CHECKING:
     from san.io.target import Target
 
-# Of answers that wait for an initiator: four reads of 1 MiB keep a line busy.
+# Limit on buffered responses: four 1 MiB reads keep the link busy.
 HIGH_WATER_BYTES = 4 << 20
 SOON_BUFFERS = 16
-HARD_CLOSE = struct.pack("ii", 1, 0)  # SO_LINGER of no time: a reset instead of an orderly end
+HARD_CLOSE = struct.pack("ii", 1, 0)  # SO_LINGER with a zero timeout: close with a reset
 
 
 class InitiatorConnection(asyncio.BufferedProtocol):
-    """Its parser reads into the buffers of the writes that wait for data."""
+    """One initiator connection. Write data is received directly into its task's buffers."""
 
     def __init__(self, target: "Target", portal: str) -> None:
         self.target = target
@@ -32,15 +32,15 @@ class InitiatorConnection(asyncio.BufferedProtocol):
         self.transport: asyncio.Transport | None = None
         self.parser = PduParser(place=self._place)
         self.held: list[Callable[[], None]] = []
-        """What is to be read from a medium as soon as the initiator has taken what it asked for."""
+        """Medium reads deferred until the send buffer has drained."""
         self.is_full = False
         self._closing = False
         self._pending: list[Buffer] = []
 
-    # ---- what the loop says
+    # ---- asyncio callbacks
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        self.transport = cast(asyncio.Transport, transport)  # uvloop has classes of its own
+        self.transport = cast(asyncio.Transport, transport)  # uvloop uses its own classes
         sock = self.transport.get_extra_info("socket")
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.transport.set_write_buffer_limits(HIGH_WATER_BYTES)
@@ -58,7 +58,7 @@ class InitiatorConnection(asyncio.BufferedProtocol):
             while not self._closing and (pdu := parser.next_pdu()) is not None:
                 target.handle(PduArrived(number, pdu))
                 if len(self._pending) >= SOON_BUFFERS:
-                    self.flush()  # the initiator goes on with these while the rest is done
+                    self.flush()  # let the initiator process these in the meantime
         except IscsiError as error:
             target.handle(BytesBroke(number, error))
         self.flush()
@@ -74,7 +74,7 @@ class InitiatorConnection(asyncio.BufferedProtocol):
         self.resume_writing()
 
     def pause_writing(self) -> None:
-        """The initiator takes less than it asks for: it is not listened to meanwhile."""
+        """Apply backpressure: stop reading until the initiator drains its responses."""
         self.is_full = True
         if self.transport is not None and not self._closing:
             self.transport.pause_reading()
@@ -86,33 +86,33 @@ class InitiatorConnection(asyncio.BufferedProtocol):
         while self.held and not self.is_full:
             self.held.pop(0)()
 
-    # ---- what the target wants
+    # ---- called by the target
 
     def send(self, pdu: Pdu) -> None:
         parser = self.parser
         self._pending += frame(pdu, parser.header_digest, parser.data_digest)
 
     def begin(self, header_digest: bool, data_digest: bool, receive_bytes_max: int) -> None:
-        """From here on both ways have these digests."""
+        """Apply the negotiated digests in both directions, and the receive segment limit."""
         self.parser.header_digest, self.parser.data_digest = header_digest, data_digest
         self.parser.data_bytes_max = receive_bytes_max
 
     def flush(self) -> None:
-        """Everything that is to be sent leaves in one write, its data where they lie."""
+        """Send all pending PDUs in one vectored write, without copying their data."""
         pending = self._pending
         if pending and self.transport is not None and not self.transport.is_closing():
             self._pending = []
             self.transport.writelines(pending)
 
     def close(self) -> None:
-        """The end, once everything has left."""
+        """Close the connection after sending all pending data."""
         self.flush()
         self._closing = True
         if self.transport is not None:
             self.transport.close()
 
     def abort(self) -> None:
-        """The end at once, as if the line were cut: the initiator gets a reset."""
+        """Close the connection immediately with a TCP reset."""
         self._closing = True
         if self.transport is not None:
             sock = self.transport.get_extra_info("socket")

@@ -1,9 +1,9 @@
-"""The log of every write that a unit answered: who wrote which blocks under which key.
+"""The write log: which initiator wrote which blocks under which key.
 
-An entry is appended before the answer leaves, so no acknowledged write is missing when the program
-is killed (it does not outlive the machine: nothing waits for a flush of it); one at the end may be
-torn, or of a write that was never answered. A file begins with its magic; an entry is length, kind,
-body and the low half of the body's xxh64.
+An entry is appended before the response is sent, so no acknowledged write is missing if the process
+is killed. Entries are not flushed, so they may not survive a host crash. The last entry may be
+torn, or describe a write that was never acknowledged. A file starts with `MAGIC`; an entry consists
+of length, kind, body and the low 32 bits of the body's xxh64.
 """
 
 import enum
@@ -31,7 +31,7 @@ PREFIX, SUFFIX = "writes-", ".log"
 
 
 class Kind(enum.IntEnum):
-    """What an entry reports. A WRITER gives a number to an initiator port within its file."""
+    """The entry type. A WRITER entry assigns a number to an initiator port within one file."""
 
     WRITER = 0
     WRITE = 1
@@ -41,14 +41,14 @@ class Kind(enum.IntEnum):
 
 
 class BadEvidence(ClusterError):
-    """The log is damaged elsewhere than at its end."""
+    """The log is corrupt somewhere other than in its last entry."""
 
     definite = True
 
 
 @dataclass(frozen=True, slots=True)
 class WriteSeen:
-    """`at_ns` is CLOCK_BOOTTIME; `xxh64` is of all data, of one block if `kind` is FILL."""
+    """A logged write. `at_ns` is CLOCK_BOOTTIME; `xxh64` covers all data, or one block for FILL."""
 
     at_ns: int
     writer: str
@@ -62,7 +62,7 @@ class WriteSeen:
 
 @dataclass(frozen=True, slots=True)
 class KeysSeen:
-    """All registrations of a unit after they changed, with their initiator ports."""
+    """A unit's registrations and their initiator ports after a change."""
 
     at_ns: int
     lun: int
@@ -74,14 +74,14 @@ Seen = WriteSeen | KeysSeen
 
 
 class Evidence:
-    """Appends to the newest file of `folder`. Calls may come from any thread."""
+    """Appends to the newest log file in `folder`. Thread-safe."""
 
     def __init__(self, folder: Path, rotate_bytes: int = ROTATE_BYTES) -> None:
         self.folder = folder
         self.rotate_bytes = rotate_bytes
         self._lock = threading.Lock()
         folder.mkdir(parents=True, exist_ok=True)
-        # A file that a former life left may end in a torn entry: never appended to.
+        # A file from an earlier run may end in a torn entry, so always start a new one.
         self._number = max((_number(path) for path in evidence_files(folder)), default=0)
         self._file = -1
         self._rotate()
@@ -96,7 +96,7 @@ class Evidence:
         data: Sequence[bytes | bytearray | memoryview],
         kind: Kind = Kind.WRITE,
     ) -> None:
-        """A write is done and not yet answered."""
+        """Log a completed write before it is acknowledged."""
         digest = xxhash.xxh64()
         for piece in data:
             digest.update(piece)
@@ -107,7 +107,7 @@ class Evidence:
             self._append(kind, WRITE.pack(now, number, key, lun, lba, blocks, total))
 
     def registered(self, lun: int, generation: int, keys: Sequence[tuple[str, int]]) -> None:
-        """The registrations of a unit have changed, and that is durable."""
+        """Log a unit's registrations after a change has become durable."""
         with self._lock:
             numbered = [(self._number_of(writer), key) for writer, key in keys]
             now = boottime_ns()
@@ -123,7 +123,7 @@ class Evidence:
     # ---- with the lock held
 
     def _number_of(self, writer: str) -> int:
-        """Of a writer in this file; the first entry of each is preceded by its introduction."""
+        """Return the writer's number in the current file, appending a WRITER entry on first use."""
         if self._bytes >= self.rotate_bytes:
             self._rotate()
         number = self._writers.get(writer)
@@ -134,13 +134,13 @@ class Evidence:
         return number
 
     def _append(self, kind: Kind, body: bytes) -> None:
-        """In one write, so that a killed program tears no entry; a short write is undone."""
+        """Append an entry in one write, so that a kill cannot tear it. Roll back a short write."""
         entry = HEAD.pack(len(body), kind) + body + TAIL.pack(_sum(kind, body))
         count = 0
         try:
             count = os.write(self._file, entry)
             if count != len(entry):
-                raise OSError(None, "only a part of the entry could be written")
+                raise OSError(None, "the entry was only partly written")
         except OSError:
             if count:
                 os.ftruncate(self._file, self._bytes)
@@ -170,12 +170,12 @@ def _number(path: Path) -> int:
 
 
 def evidence_files(folder: Path) -> list[Path]:
-    """In the order in which they were written."""
+    """Return the log files, oldest first."""
     return sorted(folder.glob(f"{PREFIX}*{SUFFIX}"), key=_number)
 
 
 def read_evidence(folder: Path) -> Iterator[Seen]:
-    """All entries in order. What ends a file in mid-entry was never answered, and is left out."""
+    """Yield all entries in order. A torn final entry was never acknowledged and is skipped."""
     for path in evidence_files(folder):
         yield from _read_file(path)
 
@@ -183,7 +183,7 @@ def read_evidence(folder: Path) -> Iterator[Seen]:
 def _read_file(path: Path) -> Iterator[Seen]:
     data = memoryview(path.read_bytes())
     if bytes(data[: len(MAGIC)]) != MAGIC[: len(data)]:
-        raise BadEvidence(f"{path} is no log of writes: it begins with other bytes.")
+        raise BadEvidence(f"{path} is not a write log: wrong magic number.")
     writers: dict[int, str] = {}
     at = len(MAGIC)
     while len(data) - at >= HEAD.size:
@@ -196,7 +196,7 @@ def _read_file(path: Path) -> Iterator[Seen]:
         if _sum(kind, body) != wanted or kind not in list(Kind):
             if end == len(data):
                 return
-            raise BadEvidence(f"{path} is damaged at byte {at}, and goes on behind it.")
+            raise BadEvidence(f"{path} is damaged at byte {at}, before its last entry.")
         at = end
         if kind == Kind.WRITER:
             (number,) = INTRODUCTION.unpack_from(body)

@@ -1,4 +1,4 @@
-"""A unit's blocks in a file, and beside it the record that outlives the program."""
+"""The file that holds a unit's blocks, and the reservation record stored next to it."""
 
 import contextlib
 import ctypes
@@ -17,8 +17,8 @@ from san.medium import Failure, MediumFailed
 from san.reservation_record import BadRecord, ReservationRecord, read_record, write_record
 
 KEEP_SIZE, PUNCH_HOLE = 0x01, 0x02
-BUFFERS_MAX = 512  # of one call: the kernel takes 1024 (IOV_MAX)
-HAS_FLAGS = hasattr(os, "RWF_DSYNC")  # not where Python met an old C library, as conda-forge's did
+BUFFERS_MAX = 512  # per call; the kernel's limit is 1024 (IOV_MAX)
+HAS_FLAGS = hasattr(os, "RWF_DSYNC")  # missing if built for an old libc (conda-forge)
 RECORD_SUFFIX = ".reservations"
 FULL_ERRORS = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 
@@ -27,13 +27,13 @@ _libc.fallocate.argtypes = (ctypes.c_int, ctypes.c_int, ctypes.c_int64, ctypes.c
 
 
 class BadLunFile(ClusterError):
-    """The file cannot be a unit; the sentence says what to do about it."""
+    """The file cannot back a logical unit."""
 
     definite = True
 
 
 class LunFile:
-    """One unit's file. Every call may block and may come from any thread."""
+    """One unit's backing file. Methods may block and may be called from any thread."""
 
     def __init__(self, path: Path, descriptor: int, block_bytes: int) -> None:
         self.path = path
@@ -47,15 +47,17 @@ class LunFile:
         self._saved: ReservationRecord | None = None
         self._unsynced: str | None = None
 
-    # ---- from nothing to open, and back
+    # ---- create, open and close
 
     @staticmethod
     def create(path: Path, size_bytes: int) -> None:
-        """A sparse file of zeros; never over one that exists."""
+        """Create a sparse file of zeros. Never overwrites an existing file."""
         try:
             descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
         except FileExistsError:
-            raise BadLunFile(f"{path} exists: remove it first if its blocks may go.") from None
+            raise BadLunFile(
+                f"{path} exists: remove it first if its data is no longer needed."
+            ) from None
         except OSError as error:
             raise BadLunFile(f"{path} cannot be created: {error.strerror}.") from None
         try:
@@ -63,14 +65,16 @@ class LunFile:
             os.fsync(descriptor)
         except OSError as error:
             path.unlink()
-            raise BadLunFile(f"{path} cannot have {size_bytes} bytes: {error.strerror}.") from None
+            raise BadLunFile(
+                f"{path} cannot be sized to {size_bytes} bytes: {error.strerror}."
+            ) from None
         finally:
             os.close(descriptor)
         _sync_folder(path.parent)
 
     @classmethod
     def open(cls, path: Path, block_bytes: int = 512) -> "LunFile":
-        """Locked, so that no second program serves it."""
+        """Open and lock the file, so that no other process can serve it."""
         try:
             descriptor = os.open(path, os.O_RDWR | os.O_CLOEXEC)
         except OSError as error:
@@ -80,7 +84,7 @@ class LunFile:
             size_bytes = os.fstat(descriptor).st_size
             if not size_bytes or size_bytes % block_bytes:
                 raise BadLunFile(
-                    f"{path} has {size_bytes} bytes: whole blocks of {block_bytes} are wanted."
+                    f"{path} has {size_bytes} bytes: expected a positive multiple of {block_bytes}."
                 )
             return cls(path, descriptor, block_bytes)
         except BlockingIOError:
@@ -91,7 +95,7 @@ class LunFile:
             raise
 
     def close(self) -> None:
-        """No call may come after it, or be under way."""
+        """Close the file. No other call may be in progress or follow."""
         if self._file >= 0:
             os.close(self._file)
             self._file = -1
@@ -110,7 +114,7 @@ class LunFile:
     # ---- blocks
 
     def check_present(self) -> None:
-        """The file still has its name: else what is written would be gone with the program."""
+        """Raise if the file was removed, replaced or truncated, since writes would then be lost."""
         try:
             named = self.path.stat()
             gone = (named.st_dev, named.st_ino) != self._identity
@@ -119,10 +123,10 @@ class LunFile:
         if gone:
             raise MediumFailed(Failure.GONE, f"{self.path} was removed or replaced.")
         if named.st_size < self.blocks * self.block_bytes:
-            raise MediumFailed(Failure.GONE, f"{self.path} was cut to {named.st_size} bytes.")
+            raise MediumFailed(Failure.GONE, f"{self.path} was truncated to {named.st_size} bytes.")
 
     def read_into(self, lba: int, buffer: bytearray | memoryview) -> None:
-        """Fills `buffer` from block `lba` on."""
+        """Fill `buffer` starting at block `lba`."""
         view = memoryview(buffer)
         offset = lba * self.block_bytes
         done = 0
@@ -136,17 +140,20 @@ class LunFile:
             done += count
 
     def read_cached(self, lba: int, buffer: memoryview) -> bool:
-        """Fills `buffer` if the kernel has all of it in memory; never waits for a disk."""
+        """Fill `buffer` from the page cache without blocking. Return whether that succeeded."""
         if not HAS_FLAGS:
             return False
         try:
             offset = lba * self.block_bytes
             return os.preadv(self._file, [buffer], offset, os.RWF_NOWAIT) == len(buffer)
         except OSError:
-            return False  # whatever is wrong, `read_into` says it better
+            return False  # `read_into` will report the error
 
     def write(self, lba: int, buffers: Sequence[Buffer], fua: bool = False) -> None:
-        """With `fua` returns only when the bytes are on stable storage."""
+        """Write `buffers` at block `lba`.
+
+        With `fua`, return only once they are on stable storage.
+        """
         self._check_synced()
         if fua:
             self.check_present()
@@ -166,9 +173,9 @@ class LunFile:
             self.flush()
 
     def flush(self) -> None:
-        """Everything written so far is on stable storage; after one failure nothing ever is.
+        """Flush all writes to stable storage. After one failure, every later flush fails too.
 
-        The kernel may drop what it could not write and report that only once.
+        The kernel may drop pages that it could not write, and report that only once.
         """
         self._check_synced()
         self.check_present()
@@ -179,7 +186,7 @@ class LunFile:
             self._check_synced()
 
     def punch(self, lba: int, blocks: int) -> None:
-        """Gives the space back; the blocks read as zeros."""
+        """Deallocate the blocks. They then read as zeros."""
         self._check_synced()
         offset, length = lba * self.block_bytes, blocks * self.block_bytes
         mode = PUNCH_HOLE | KEEP_SIZE
@@ -197,8 +204,8 @@ class LunFile:
         if self._unsynced is not None:
             raise MediumFailed(
                 Failure.UNSYNCED,
-                f"{self.path} could not be brought to stable storage ({self._unsynced}): "
-                "what was written since the last success may be lost.",
+                f"{self.path} could not be flushed to stable storage ({self._unsynced}): writes "
+                "since the last successful flush may be lost.",
             )
 
     def _failed(self, failure: Failure, error: OSError, offset: int) -> MediumFailed:
@@ -207,10 +214,10 @@ class LunFile:
         message = f"{self.path} at byte {offset}: {error.strerror}."
         return MediumFailed(failure, message, offset // self.block_bytes)
 
-    # ---- the record
+    # ---- reservation record
 
     def load(self) -> ReservationRecord | None:
-        """What was saved last; None if nobody ever registered."""
+        """Return the last saved record, or None if there is none."""
         try:
             text = self._record_path.read_text()
         except FileNotFoundError:
@@ -222,12 +229,15 @@ class LunFile:
                 f"{self._record_path} is damaged: remove it only if no node has access."
             ) from None
         if not isinstance(plain, dict):
-            raise BadRecord(f"{self._record_path} holds no record of reservations.")
+            raise BadRecord(f"{self._record_path} does not contain a reservation record.")
         self._saved = read_record(plain)
         return self._saved
 
     def save(self, record: ReservationRecord) -> bool:
-        """Durable on return, whole or not at all; False if a later one was saved before."""
+        """Save the record atomically and durably.
+
+        Return False if it is not newer than the saved one.
+        """
         with self._record_lock:
             if self._saved is not None and self._saved.number >= record.number:
                 return False
@@ -246,7 +256,7 @@ class LunFile:
 
 
 def _after(views: list[memoryview], count: int) -> list[memoryview]:
-    """What is left when the first `count` bytes are done."""
+    """Return `views` without their first `count` bytes."""
     for index, view in enumerate(views):
         if count < len(view):
             return [view[count:], *views[index + 1 :]]

@@ -1,4 +1,4 @@
-"""Carries out what a unit wants done to its medium, and puts every write on record."""
+"""Runs medium operations on a LUN file and records every write in the write log."""
 
 import contextlib
 from collections.abc import Iterator, Sequence
@@ -23,12 +23,12 @@ from san.nexus import Nexus
 
 PIECE_BYTES = 1 << 20
 AT_ONCE_BYTES_MAX = 64 << 10
-# A removed file is found by this many reads and writes at the latest, and by every flush.
+# A removed file is detected within this many reads and writes, and by every flush.
 LOOK_EVERY = 64
 
 
 class Medium:
-    """A unit's file and its place in the evidence. Calls block, and may come from any thread."""
+    """A unit's file and write log. Methods block and may be called from any thread."""
 
     def __init__(self, lun: int, file: LunFile, evidence: Evidence | None = None) -> None:
         self.lun = lun
@@ -37,7 +37,7 @@ class Medium:
         self._looks = 0
 
     def carry_out(self, deed: Deed, nexus: Nexus) -> memoryview | None:
-        """Returns what a reading deed found; raises `MediumFailed`."""
+        """Run an operation and return the data if it is a read. Raises `MediumFailed`."""
         match deed:
             case ReadMedium(lba, blocks):
                 self._look()
@@ -63,11 +63,11 @@ class Medium:
             case SaveReservations():
                 self._save(deed)
             case _:
-                raise AssertionError(f"{deed} concerns tasks, not the medium.")
+                raise AssertionError(f"{deed} is a task operation, not a medium operation.")
         return None
 
     def read_at_once(self, deed: ReadMedium) -> memoryview | None:
-        """As `carry_out`, for whoever must not wait: None where it would take a while."""
+        """Read from the page cache without blocking. Return None if the read needs `execute`."""
         size = deed.blocks * self.file.block_bytes
         if size > AT_ONCE_BYTES_MAX:
             return None
@@ -131,15 +131,17 @@ class Medium:
                 if piece != wanted[at : at + block_bytes]:
                     raise MediumFailed(
                         Failure.DIFFERENT,
-                        f"Block {lba + start + index} holds other bytes.",
+                        f"Block {lba + start + index} differs from the expected data.",
                         lba + start + index,
                     )
 
 
 @contextlib.contextmanager
 def _recording() -> Iterator[None]:
-    """A write that cannot be put on record is not answered as done."""
+    """Fail the operation if it cannot be logged, so that it is never acknowledged."""
     try:
         yield
     except OSError as error:
-        raise MediumFailed(Failure.UNRECORDED, f"The evidence: {error.strerror}.") from None
+        raise MediumFailed(
+            Failure.UNRECORDED, f"Cannot append to the write log: {error.strerror}."
+        ) from None

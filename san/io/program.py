@@ -1,4 +1,4 @@
-"""The san as a program: from its options to a target that serves until it is told to stop."""
+"""The SAN process: builds the target from the command-line options and serves until stopped."""
 
 import argparse
 import asyncio
@@ -36,15 +36,16 @@ KEPT_BYTES = 32 << 20
 
 
 def run(chosen: argparse.Namespace) -> None:
-    """Serve until SIGTERM. `ClusterError` or `ValueError` says why it could not be."""
+    """Serve until SIGTERM or SIGINT. Raises `ClusterError` or `ValueError` if startup fails."""
     _keep_memory()
     uvloop.run(_live(chosen))
 
 
 def _keep_memory() -> None:
-    """Let the C library keep freed buffers: each request would have its pages made anew.
+    """Tune malloc to keep freed buffers, so that requests do not fault in new pages.
 
-    And look for cycles rarely: PDUs and tasks have none, and would be looked at over and over.
+    Also run the cycle collector rarely: PDUs and tasks have no cycles but would be scanned
+    repeatedly.
     """
     gc.freeze()
     gc.set_threshold(50_000, 20, 20)
@@ -118,7 +119,7 @@ def _address(host: str, port: int) -> str:
 
 
 def _opened(path: Path, size_bytes: int) -> LunFile:
-    """The file of a LUN, made if it is not there. It is never resized."""
+    """Open a LUN's file, creating it if it is missing. It is never resized."""
     if not path.exists():
         LunFile.create(path, size_bytes)
     file = LunFile.open(path)
@@ -126,19 +127,19 @@ def _opened(path: Path, size_bytes: int) -> LunFile:
     if found != size_bytes:
         file.close()
         raise Refused(
-            f"{path} has {found} bytes and {size_bytes} are asked for: name its size, or another "
-            "LUN."
+            f"{path} has {found} bytes, but {size_bytes} were requested: specify its current size "
+            "or another LUN name."
         )
     return file
 
 
 def unit_id(target: str, name: str) -> str:
-    """The LUN's id as its initiators see it: the same after every restart, on every portal."""
+    """Return the LUN's NAA id, which is the same across restarts and portals."""
     return LOCALLY_ASSIGNED + xxhash.xxh64_hexdigest(f"{target}/{name}".encode())[1:]
 
 
 def read_chap(path: Path) -> Chap:
-    """The secrets in a file that only its owner can read. Raises `Refused`."""
+    """Read CHAP credentials from a file that only its owner can access. Raises `Refused`."""
     try:
         if stat.S_IMODE(path.stat().st_mode) & 0o077:
             raise Refused(f"{path} can be read by others: chmod 600 it first.")
@@ -149,17 +150,17 @@ def read_chap(path: Path) -> Chap:
             secret = str(words["mutual_secret"]).encode()
             mutual = Credentials(str(words["mutual_name"]), secret)
     except (OSError, ValueError, TypeError, KeyError) as error:
-        raise Refused(f"{path} is no JSON object with name and secret: {error}.") from None
+        raise Refused(f"{path} is not a JSON object with name and secret: {error}.") from None
     for known in (one, mutual):
         if known is not None and len(known.secret) < SECRET_BYTES_MIN:
-            raise Refused(f"{path}: a CHAP secret has at least {SECRET_BYTES_MIN} bytes.")
+            raise Refused(f"{path}: a CHAP secret must have at least {SECRET_BYTES_MIN} bytes.")
     if mutual is not None and mutual.secret == one.secret:
         raise Refused(f"{path}: the two secrets must differ.")
     return Chap((one,), mutual)
 
 
 def _ready(fd: int | None, words: dict[str, object]) -> None:
-    """Tell whoever started this program that it is ready, once."""
+    """Write the ready line to `fd` and close it, or to stdout if `fd` is None."""
     line = f"ready {json.dumps(words)}\n".encode()
     if fd is None:
         sys.stdout.buffer.write(line)

@@ -1,4 +1,4 @@
-"""Carries out what the target's core wants: writes to connections, work on media, lines of log."""
+"""Executes the core's actions: socket writes, medium operations and log entries."""
 
 import asyncio
 import os
@@ -23,13 +23,13 @@ LOOK_EVERY_S = 1.0
 
 
 class Target:
-    """The hands of one core. Everything but the work on media happens on the loop."""
+    """The I/O driver of one core. Only medium operations run outside the event loop."""
 
     def __init__(self, core: Core, media: Mapping[int, Medium]) -> None:
         self.core = core
         self.connections: dict[int, InitiatorConnection] = {}
         self.cut: set[tuple[str, str | None]] = set()
-        """Sources (and portals) whose connections are refused, as if the line were cut."""
+        """Source addresses (and portals) whose connections are reset, to simulate a cut link."""
         self.delay_s = 0.0
         self._media = dict(media)
         self._loop = asyncio.get_running_loop()
@@ -71,11 +71,11 @@ class Target:
     # ---- events and actions
 
     def handle(self, event: Event) -> None:
-        """The caller flushes the connection that it speaks for; others are flushed here."""
+        """Process an event and execute its actions. The caller must flush the connections."""
         queue = self._queue
         queue.append(event)
         if self._is_acting:
-            return  # an action brought this event: it comes after all that was wanted before
+            return  # re-entered from an action: the event runs after the earlier actions
         self._is_acting = True
         act, core = self._act, self.core
         try:
@@ -91,7 +91,7 @@ class Target:
             connection.flush()
 
     async def close(self) -> None:
-        """No more connections; what the media are doing is finished first."""
+        """Close all connections, wait for running operations, then close the media."""
         self._timer.cancel()
         for connection in list(self.connections.values()):
             connection.close()
@@ -113,7 +113,7 @@ class Target:
     def _begin(self, action: Begin) -> None:
         connection = self.connections.get(action.connection)
         if connection is not None:
-            # What was said in the login leaves as it was said: framing happens in `send`.
+            # Queued login responses stay without digests, because `send` already framed them.
             connection.begin(action.header_digest, action.data_digest, action.receive_bytes_max)
 
     def _close(self, action: Close) -> None:
@@ -144,7 +144,7 @@ class Target:
         self._pool.submit(self._work, medium, action)
 
     def _work(self, medium: Medium, action: CarryOut) -> None:
-        """In a thread of the pool."""
+        """Run one operation in a pool thread."""
         event: Event
         if self.delay_s:
             time.sleep(self.delay_s)

@@ -242,7 +242,7 @@ def test_a_gap_ends_the_session() -> None:
 
     node.say(Read(0, 1))
 
-    assert "without those before it" in drill.closed[1]
+    assert "skips earlier commands" in drill.closed[1]
 
 
 # ---- aborts

@@ -15,7 +15,7 @@ def test_a_session_is_taken_over_when_nothing_of_the_old_one_goes_on() -> None:
     new = Initiator(drill, 2, old.isid)
 
     assert new.login() == []
-    assert drill.closed[1] == "its initiator logged in again"
+    assert drill.closed[1] == "the initiator logged in again"
     drill.work_all()
 
     (response,) = drill.take(2)
@@ -75,7 +75,7 @@ def test_an_idle_initiator_is_pinged_and_a_dead_one_is_let_go() -> None:
         drill.now += 11
         drill.feed(TimePassed())
 
-    assert drill.closed[1] == "the initiator does not answer"
+    assert drill.closed[1] == "the initiator did not answer a ping"
 
 
 def test_who_asks_is_told_where_the_target_is() -> None:
@@ -103,4 +103,4 @@ def test_a_login_that_never_ends_is_cut() -> None:
 
     drill.feed(TimePassed())
 
-    assert drill.closed[1] == "the login took too long"
+    assert drill.closed[1] == "the login timed out"

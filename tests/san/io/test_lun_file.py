@@ -103,7 +103,7 @@ def test_odd_sizes_are_refused(tmp_path: Path, size: int) -> None:
     odd = tmp_path / "odd"
     odd.write_bytes(bytes(size))
 
-    with pytest.raises(BadLunFile, match="whole blocks"):
+    with pytest.raises(BadLunFile, match="multiple of 512"):
         LunFile.open(odd)
 
 
@@ -120,7 +120,7 @@ def test_a_removed_file_takes_no_flush_and_no_fua_write(path: Path) -> None:
 def test_a_replaced_or_cut_file_is_gone(path: Path) -> None:
     with LunFile.open(path) as file:
         os.truncate(path, 512)
-        with pytest.raises(MediumFailed, match="was cut"):
+        with pytest.raises(MediumFailed, match="was truncated"):
             file.check_present()
         path.rename(path.with_name("aside"))
         path.write_bytes(bytes(MIB))

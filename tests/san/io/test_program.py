@@ -54,7 +54,7 @@ async def test_a_line_can_be_cut_and_healed(tmp_path: Path) -> None:
 
     assert (healed, slow) == ({"closed": 0}, {"delay_s": 0.0})
     assert shown == {"connections": [], "cut": []}
-    assert "not understood" in str(off["error"])
+    assert "invalid request" in str(off["error"])
 
 
 async def refused(state: Path, *words: str) -> str:
@@ -70,12 +70,12 @@ PORTAL = ("--portal", "127.0.0.1:0")
     ("words", "says"),
     [
         ((*PORTAL, "--lun", "data"), "NAME=SIZE"),
-        ((*PORTAL, "--lun", "data=1000"), "whole blocks"),
+        ((*PORTAL, "--lun", "data=1000"), "multiple of 512"),
         ((*PORTAL, "--lun", "../x=1MiB"), "NAME=SIZE"),
         ((*PORTAL, "--lun", "a=1MiB", "--lun", "a=1MiB"), "same name"),
         (("--portal", "x", "--lun", "a=1MiB"), "ADDR:PORT"),
         (("--portal", "192.0.2.1:0", "--lun", "a=1MiB"), "cannot listen"),
-        ((*PORTAL, "--lun", "a=1MiB", "--target", "disk"), "no iSCSI name"),
+        ((*PORTAL, "--lun", "a=1MiB", "--target", "disk"), "invalid iSCSI name"),
         ((*PORTAL, "--lun", "a=1MiB", "--chap-file", "/nowhere"), "name and secret"),
     ],
 )
