@@ -196,7 +196,7 @@ class Carrier:
             if now < lost_s:
                 self.next_s = lost_s
                 return []
-            self._fail("the witness did not respond", now)
+            self._fail("it did not respond", now)
         self._choose(now)
         if self.witness is None:
             self.next_s = FOREVER
@@ -347,7 +347,7 @@ class Carrier:
         record, was_holder = left_to(self._cluster, event.record, action.witness), self._is_holder
         seen = self._seen
         if record is not None and self._cluster and record.cluster != self._cluster:
-            return self._fail(f"the witness belongs to cluster {record.cluster}", now)
+            return self._fail(f"it belongs to cluster {record.cluster}", now)
         self._under_way, self._failed, self._looks_first = None, "", False
         if seen is not None and event.version < seen.version:
             # The witness was wiped. Wait out the last known hold as if it were still there.

@@ -326,7 +326,7 @@ def test_a_copy_that_another_holder_interrupted_is_not_finished(pair: Sequence[N
     drive(a.disk, b.nexus, lun_db_copy.keep(b.register, copy_of(2, 1)))
     assert drive(a.disk, a.nexus, a.register.write_if(2, record("a#1")))
 
-    with pytest.raises(NotReady, match="does not hold"):
+    with pytest.raises(NotReady, match="no longer holds"):
         while True:
             answer = a.disk.begin(a.nexus, ask)
             ask = talk.send(a.disk.end(a.nexus) if answer is None else answer)

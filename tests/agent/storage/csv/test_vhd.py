@@ -43,5 +43,5 @@ def test_other_kinds_and_other_files_are_refused() -> None:
 
 @pytest.mark.parametrize("size", [0, -512, 511, SIZE_BYTES_MAX + 512])
 def test_sizes_that_no_virtual_disk_has_are_refused(size: int) -> None:
-    with pytest.raises(BadRange, match="whole sectors"):
+    with pytest.raises(BadRange, match="multiple of 512"):
         footer(size, UUID, 0)

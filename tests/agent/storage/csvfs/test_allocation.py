@@ -56,7 +56,7 @@ def test_what_is_not_free_cannot_be_taken() -> None:
 
 
 def test_blocks_given_back_twice_are_our_bug() -> None:
-    with pytest.raises(AssertionError, match="twice"):
+    with pytest.raises(AssertionError, match="double free"):
         FreeSpace(WHOLE).give([Extent(20, 1)])
 
 

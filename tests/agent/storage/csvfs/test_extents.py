@@ -41,7 +41,7 @@ def test_a_request_is_cut_where_the_disk_or_the_writing_changes() -> None:
 
 
 def test_past_the_last_block_there_is_nothing() -> None:
-    with pytest.raises(BadRange, match="was asked for"):
+    with pytest.raises(BadRange, match="the file's blocks end"):
         runs(FILE, 8 * BLOCK_BYTES, BLOCK_BYTES + 1)
-    with pytest.raises(BadRange, match="make no range"):
+    with pytest.raises(BadRange, match="invalid range"):
         runs(FILE, -1, 1)

@@ -109,7 +109,7 @@ def test_what_is_refused_changes_nothing(
 def test_an_open_file_is_deleted_only_if_asked_twice(filesystem: Filesystem) -> None:
     filesystem.open("/note", "n1")
 
-    with pytest.raises(FileInUse, match="open at n1"):
+    with pytest.raises(FileInUse, match="open on n1"):
         filesystem.delete("/note")
 
     filesystem.delete("/note", even_open=True)

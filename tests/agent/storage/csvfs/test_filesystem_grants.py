@@ -30,7 +30,7 @@ def test_an_older_epoch_of_a_vm_cannot_open_its_file_any_more(
     carry_out(image, filesystem.commit())
 
     for where in (filesystem, owned(image, 2)):
-        with pytest.raises(StaleEpoch, match="under epoch 5; 4 is older"):
+        with pytest.raises(StaleEpoch, match=r"stale epoch 4: .* at epoch 5"):
             where.open("/disk", "n1", True, "vm1", 4)
         with pytest.raises(StaleEpoch):
             where.open("/disk", "n1", False, "vm1", 4)
@@ -56,7 +56,7 @@ def test_a_grant_of_an_older_epoch_may_only_close(filesystem: Filesystem) -> Non
         lambda: filesystem.mark_written(source, 0, SIZE),
         lambda: filesystem.look(source),
     ):
-        with pytest.raises(StaleEpoch, match="may only close"):
+        with pytest.raises(StaleEpoch, match="can only be closed"):
             refused()
     filesystem.close(source)
 
@@ -129,7 +129,7 @@ def test_what_a_holder_says_it_wrote_is_written_and_no_block_more(filesystem: Fi
         Extent(start + 1, 2, True),
         Extent(start + 3, 5, False),
     )
-    with pytest.raises(BadRange, match="whole blocks"):
+    with pytest.raises(BadRange, match="not aligned"):
         filesystem.mark_written(opened.grant, 1, BLOCK_BYTES)
 
 
@@ -137,12 +137,12 @@ def test_ranges_past_the_end_are_refused(filesystem: Filesystem) -> None:
     grant = filesystem.open("/disk", "n1", True).grant
 
     for offset, length in ((SIZE, 1), (-1, 1), (0, SIZE + 1), (0, -1)):
-        with pytest.raises(BadRange, match="not inside"):
+        with pytest.raises(BadRange, match="do not fit"):
             filesystem.convert(grant, offset, length)
 
 
 def test_a_reader_cannot_prepare_writes(filesystem: Filesystem) -> None:
-    with pytest.raises(FileInUse, match="for reading only"):
+    with pytest.raises(FileInUse, match="read-only"):
         filesystem.convert(filesystem.open("/disk", "n1").grant, 0, 1)
 
 
@@ -150,7 +150,7 @@ def test_a_grant_that_is_gone_says_open_again(filesystem: Filesystem) -> None:
     grant = filesystem.open("/disk", "n1", True).grant
     filesystem.fence("n1")
 
-    with pytest.raises(NoSuchGrant, match="open the file again"):
+    with pytest.raises(NoSuchGrant, match="reopen the file"):
         filesystem.close(grant)
 
 

@@ -106,7 +106,7 @@ def test_a_leak_is_found_and_mended_by_the_next_mount(image: Image) -> None:
     kept(image, filesystem)
     assert kinds(image) == {"leaked"}
 
-    assert mounted(image, 3).repairs == ("quarantine waited for grants that nobody has",)
+    assert mounted(image, 3).repairs == ("blocks were quarantined for grants that no longer exist",)
     filesystem = owned(image, 3)
 
     assert kinds(image) == set()
@@ -121,7 +121,7 @@ def test_blocks_that_nobody_counts_are_found_while_mounted(image: Image) -> None
 
     (finding,) = check_mounted(filesystem).findings
 
-    assert finding.sentence == "1 blocks are neither in use nor free"
+    assert finding.sentence == "1 block neither in use nor free"
 
 
 def test_a_grant_to_a_folder_is_found(image: Image) -> None:
@@ -161,4 +161,4 @@ def test_a_superblock_that_divides_the_disk_as_nobody_does_is_not_believed(
     (finding,) = check(odd + head[BLOCK_BYTES:-BLOCK_BYTES] + odd, area, blocks).findings
 
     assert finding.kind == "not-mountable"
-    assert "divided so" in finding.sentence
+    assert "invalid layout" in finding.sentence

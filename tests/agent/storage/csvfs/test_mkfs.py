@@ -38,7 +38,7 @@ def test_a_volume_is_never_formatted_unasked_and_never_taken_from_a_newer_owner(
     owned(image, 7)
     head, _, _ = parts(image)
 
-    with pytest.raises(ForeignContent, match="'Volume1' already"):
+    with pytest.raises(ForeignContent, match="already holds the volume 'Volume1'"):
         format_volume(head, DISK_BLOCKS_MIN, UUID, "Volume2", 8)
     with pytest.raises(Deposed):
         format_volume(head, DISK_BLOCKS_MIN, UUID, "Volume2", 6, force=True)

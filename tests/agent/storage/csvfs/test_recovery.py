@@ -111,7 +111,7 @@ def test_a_record_with_one_broken_copy_has_two_again_after_the_mount() -> None:
     carry_out(image, found.transaction)
     image[second + 50] ^= 1
 
-    assert found.repairs == ("1 records of the journal had one broken copy",)
+    assert found.repairs == ("1 journal record had one damaged copy",)
     assert shown(image, mounted(image, 5).filesystem) == expected
 
 
@@ -154,7 +154,7 @@ def test_two_broken_checkpoints_are_refused() -> None:
     for slot in SMALL.slots:
         image[slot * BLOCK_BYTES + 60] ^= 1
 
-    with pytest.raises(Damaged, match="neither checkpoint"):
+    with pytest.raises(Damaged, match="both checkpoints"):
         mounted(image, 4)
 
 
@@ -165,11 +165,11 @@ def test_two_broken_superblocks_are_refused() -> None:
     for place in SUPERBLOCK_PLACES:
         broken[place * BLOCK_BYTES + 100] ^= 1
 
-    with pytest.raises(Damaged, match="neither superblock"):
+    with pytest.raises(Damaged, match="both superblocks"):
         mount(bytes(broken), area, 4, blocks)
 
 
-@pytest.mark.parametrize(("byte", "said"), [(0, "nothing"), (7, "something else")])
+@pytest.mark.parametrize(("byte", "said"), [(0, "nothing"), (7, "not a volume")])
 def test_a_disk_without_a_volume_is_refused(byte: int, said: str) -> None:
     with pytest.raises(ForeignContent, match=said):
         mount(bytes([byte]) * HEAD_BLOCKS * BLOCK_BYTES, b"", 4, 1000)
@@ -178,7 +178,7 @@ def test_a_disk_without_a_volume_is_refused(byte: int, said: str) -> None:
 def test_a_disk_that_has_shrunk_is_refused() -> None:
     head, area, blocks = parts(lived_in())
 
-    with pytest.raises(DiskTooSmall, match="give the disk its size back"):
+    with pytest.raises(DiskTooSmall, match="its original size"):
         mount(head, area, 4, blocks - 1)
 
 
@@ -197,7 +197,7 @@ def test_a_volume_of_another_version_is_refused() -> None:
 def test_an_owner_of_an_older_epoch_is_refused() -> None:
     image = lived_in()
 
-    with pytest.raises(Deposed, match="mounted under epoch 3, and 2 is older"):
+    with pytest.raises(Deposed, match=r"stale epoch 2: .* mounted at epoch 3"):
         mounted(image, 2)
 
 
@@ -244,7 +244,7 @@ def test_random_damage_never_crashes_a_mount(seed: int) -> None:
 def test_metadata_that_was_read_short_is_refused() -> None:
     head, area, blocks = parts(lived_in())
 
-    with pytest.raises(Damaged, match="bytes where"):
+    with pytest.raises(Damaged, match="bytes; expected"):
         mount(head, area[:-1], 4, blocks)
 
 

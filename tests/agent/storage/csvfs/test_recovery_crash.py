@@ -156,7 +156,7 @@ def test_a_full_volume_refuses_and_changes_nothing() -> None:
         lambda: filesystem.create("/one", 1),
         lambda: filesystem.grow("/all", filesystem.size_bytes + 1),
     ):
-        with pytest.raises(VolumeFull, match="free on the volume"):
+        with pytest.raises(VolumeFull, match="bytes free"):
             refused()
 
     assert not filesystem.commit()
@@ -170,7 +170,7 @@ def test_full_metadata_refuses_new_files_and_still_lets_old_ones_go() -> None:
     image = formatted()
     filesystem = owned(image, 1)
     made = []
-    with pytest.raises(VolumeFull, match="metadata is full"):
+    with pytest.raises(VolumeFull, match="metadata area is full"):
         for number in range(1000):
             filesystem.create(f"/{number}-{'x' * 200}")
             made.append(number)

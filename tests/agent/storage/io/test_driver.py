@@ -283,7 +283,7 @@ async def test_another_network_carries_the_volume_when_one_fails(ground: Ground)
         for said in b.said
         if isinstance(said, messages.DiskReport)
         for volume in said.volumes
-        if volume.access is VolumeAccess.QUEUED and "not reached:" in volume.reason
+        if volume.access is VolumeAccess.QUEUED and "unreachable:" in volume.reason
     ]
     await disk.close()
 

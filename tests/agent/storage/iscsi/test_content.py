@@ -30,10 +30,10 @@ def test_a_volume_without_a_whole_superblock_or_without_its_end_is_damaged() -> 
     for place in SUPERBLOCK_PLACES:
         head[place * BLOCK_BYTES + 100] ^= 1
     found = content_in(bytes(head), NO_TAIL, BLOCKS)
-    assert (found.kind, "neither superblock" in found.reason) == (DiskContent.DAMAGED, True)
+    assert (found.kind, "both superblocks" in found.reason) == (DiskContent.DAMAGED, True)
 
     found = content_in(bytes(volume()), NO_TAIL, BLOCKS - 1)
-    assert (found.kind, "give the disk its size" in found.reason) == (DiskContent.DAMAGED, True)
+    assert (found.kind, "its original size" in found.reason) == (DiskContent.DAMAGED, True)
 
 
 def test_only_a_disk_that_is_empty_at_both_ends_is_blank() -> None:
@@ -53,8 +53,8 @@ def test_a_witness_is_neither_blank_nor_a_strangers() -> None:
     [
         (512, HEAD_BLOCKS + 1, ""),
         (4096, HEAD_BLOCKS + 1, ""),
-        (520, BLOCKS, "blocks of 520 bytes"),
-        (8192, BLOCKS, "blocks of 8192 bytes"),
+        (520, BLOCKS, "520-byte blocks"),
+        (8192, BLOCKS, "8192-byte blocks"),
         (512, HEAD_BLOCKS, "too small"),
     ],
 )

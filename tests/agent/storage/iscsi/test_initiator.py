@@ -93,7 +93,7 @@ def test_a_clear_no_is_told_apart_from_a_broken_session() -> None:
 
     assert session.phase is Phase.ENDED
     assert session.refused
-    assert "no target of this name" in session.ended
+    assert "no target has this name" in session.ended
 
 
 def test_a_login_that_is_not_answered_ends() -> None:
@@ -164,7 +164,7 @@ def test_a_silent_target_is_asked_and_then_taken_for_dead() -> None:
     assert session.phase is Phase.FULL
     session.tick(6.0)
 
-    assert "no sign" in session.ended
+    assert "has not responded" in session.ended
 
 
 def test_an_answered_ping_keeps_the_session() -> None:
@@ -208,7 +208,7 @@ def test_a_logout_that_is_answered_ends_the_session() -> None:
     assert isinstance(request, LogoutRequest)
     session.received(LogoutResponse(request.task_tag, 2, 1, 4), 0.0)
 
-    assert session.ended == "it was left"
+    assert session.ended == "logged out"
 
 
 def test_the_answer_to_task_management_finds_who_asked() -> None:

@@ -157,7 +157,7 @@ def test_a_truncated_record_is_noticed(tmp_path: Path) -> None:
 def test_a_folder_that_is_not_there_is_said_to_be_wanted(tmp_path: Path) -> None:
     folder = WitnessFolder(tmp_path / "away")
 
-    with pytest.raises(PeerUnreachable, match=r"cannot be used .* must be there"):
+    with pytest.raises(PeerUnreachable, match=r"cannot be used .* must exist"):
         folder.read()
     with pytest.raises(PeerUnreachable):
         folder.write_if(0, record("a#1"))
@@ -245,7 +245,7 @@ async def test_a_folder_that_is_away_is_a_failure_with_its_reason(tmp_path: Path
 
     failed = await way.next()
     assert isinstance(failed, WitnessFailed)
-    assert "must be there" in failed.reason
+    assert "must exist" in failed.reason
 
 
 async def test_a_share_that_hangs_fails_in_time_and_its_late_answer_is_nobodys(
@@ -259,7 +259,7 @@ async def test_a_share_that_hangs_fails_in_time_and_its_late_answer_is_nobodys(
     failed = await way.next()
     assert isinstance(failed, WitnessFailed)
     assert failed.begun_at == 1.0
-    assert f"did not answer for {ANSWER_MAX_S:g} s" in failed.reason
+    assert f"did not respond within {ANSWER_MAX_S:g} s" in failed.reason
     way.read(2.0)
     again = await way.next()
     assert isinstance(again, WitnessFailed)

@@ -94,7 +94,7 @@ def test_a_damaged_newest_copy_is_a_failure_and_not_an_older_one(tmp_path: Path)
 def test_a_folder_that_is_away_is_said_to_be_wanted(tmp_path: Path) -> None:
     folder = CopyFolder(tmp_path / "away")
 
-    with pytest.raises(PeerUnreachable, match="must be there"):
+    with pytest.raises(PeerUnreachable, match="must exist"):
         folder.keep(copy_of(1, 1))
     with pytest.raises(PeerUnreachable):
         folder.newest()
@@ -159,7 +159,7 @@ async def test_a_disk_that_is_away_is_a_failure_with_its_reason(tmp_path: Path) 
 
     failed = await way.next()
     assert isinstance(failed, CopyFailed)
-    assert "must be" in failed.reason
+    assert "must exist" in failed.reason
 
 
 async def test_a_disk_that_hangs_fails_in_time_and_its_late_answer_is_nobodys(
@@ -174,7 +174,7 @@ async def test_a_disk_that_hangs_fails_in_time_and_its_late_answer_is_nobodys(
     failed = await way.next()
     assert isinstance(failed, CopyFailed)
     assert failed.order is store
-    assert f"did not answer for {ANSWER_MAX_S:g} s" in failed.reason
+    assert f"did not respond within {ANSWER_MAX_S:g} s" in failed.reason
     way.door.go(fetch)
     again = await way.next()
     assert isinstance(again, CopyFailed)

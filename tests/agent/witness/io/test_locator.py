@@ -40,5 +40,5 @@ def test_a_disk_is_asked_of_the_san() -> None:
 
 
 def test_without_a_san_a_disk_is_out_of_reach_and_says_so() -> None:
-    with pytest.raises(NotReady, match="no way to a SAN"):
+    with pytest.raises(NotReady, match="no access to a SAN"):
         WitnessPlaces(None).records(Path(witness_path(DISK)))

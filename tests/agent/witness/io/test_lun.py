@@ -157,7 +157,7 @@ def test_who_was_preempted_keeps_no_copy_and_writes_no_record(way: Way) -> None:
     assert second.write_if(1, record("b#1"))
 
     assert not first.write_if(1, record("a#1"))
-    with pytest.raises(NotReady, match="does not hold"):
+    with pytest.raises(NotReady, match="no longer holds"):
         first.keep(copy_of(9, 9))
 
     assert second.read() == (2, record("b#1"))
@@ -207,7 +207,7 @@ def test_a_restart_of_the_san_keeps_the_holder_and_what_it_wrote(apart: Way) -> 
         first.read()
     apart.san.begin()
 
-    with pytest.raises(NotReady, match="does not hold"):
+    with pytest.raises(NotReady, match="no longer holds"):
         second.keep(copy_of(9, 9))
     first.keep(copy_of(3, 5))
     assert first.write_if(1, record("a#1", 2))
@@ -253,7 +253,7 @@ def test_a_disk_with_something_on_it_is_not_taken(way: Way) -> None:
     with way.san.image(way.number).open("r+b") as image:
         image.write(b"\xeb\x3c\x90 somebody's boot sector")
 
-    with pytest.raises(NotReady, match="something else"):
+    with pytest.raises(NotReady, match="not a witness record"):
         way.node().write_if(0, record("a#1"))
 
 
@@ -264,7 +264,7 @@ def test_damage_is_noticed_and_no_free_witness(way: Way) -> None:
         image.seek(32 * 1024 + 40)
         image.write(b"\xff\xff")
 
-    with pytest.raises(NotReady, match="cannot be read"):
+    with pytest.raises(NotReady, match="records are damaged"):
         node.read()
 
 
@@ -289,6 +289,6 @@ def test_a_disk_that_is_too_small_or_not_there_is_said_with_its_reason(
 
     with pytest.raises(NotReady, match="a witness needs"):
         disks.at(san.disks[LUNS]).read()
-    with pytest.raises(NotReady, match="shows this node no disk"):
+    with pytest.raises(NotReady, match="does not present the witness disk"):
         disks.at(DiskId("3000000000000000")).read()
     asyncio.run_coroutine_threadsafe(disks.end(), thread.loop).result(10)

@@ -123,6 +123,6 @@ async def test_two_wires_carry_what_is_written_to_them() -> None:
 
     assert await got.get() == (messages.WriteFile(1, 7, 0, False, len(big)), big)
     wire.close()
-    assert await got.get() == "it closed the connection"
+    assert await got.get() == "the peer closed the connection"
     server.close()
     await server.wait_closed()

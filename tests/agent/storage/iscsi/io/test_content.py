@@ -65,8 +65,8 @@ async def test_a_disk_with_odd_blocks_carries_no_volume_and_is_left_alone(block_
 
     found = await content_of(disk)
     assert found.kind is DiskContent.FOREIGN
-    assert f"blocks of {block_bytes} bytes" in found.reason
-    with pytest.raises(NotMountable, match=f"blocks of {block_bytes} bytes"):
+    assert f"{block_bytes}-byte blocks" in found.reason
+    with pytest.raises(NotMountable, match=f"{block_bytes}-byte blocks"):
         await format_disk(disk, "mine", Epoch(1), force=True)
     assert disk.content == before
 
@@ -107,7 +107,7 @@ async def test_a_witness_of_before_needs_no_force_and_is_none_afterwards() -> No
     await format_disk(disk, "mine", Epoch(1), force=False)
 
     assert (await content_of(disk)).is_ours
-    with pytest.raises(ForeignContent, match="'mine' already"):
+    with pytest.raises(ForeignContent, match="already holds the volume 'mine'"):
         await format_disk(disk, "other", Epoch(2), force=False)
 
 

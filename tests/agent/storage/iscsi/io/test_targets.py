@@ -153,7 +153,7 @@ async def test_a_wrong_secret_of_chap_is_told_in_a_sentence(begun: Begun) -> Non
     async with begun(chap=Credentials(SECRET.name, b"another secret of it")) as (luns,):
         assert not luns.luns
         (reason,) = luns.paths.reasons.values()
-        assert "refuses the login" in reason
+        assert "refused the login" in reason
 
 
 async def test_a_preempted_node_writes_no_more_and_the_fencer_goes_on(

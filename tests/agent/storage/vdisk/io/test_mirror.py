@@ -259,7 +259,7 @@ async def test_a_new_place_that_does_not_answer_is_told_of(
     await disk.leave()
     await writing
 
-    assert "has not answered for" in troubles[0]
+    assert "has not responded for" in troubles[0]
 
 
 async def test_a_write_that_the_new_place_refused_is_not_answered_but_done_again_there() -> None:
