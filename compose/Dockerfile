@@ -2,17 +2,18 @@
 #
 #   docker build --tag hvlab --file compose/Dockerfile .
 #
-# BASE needs Python 3.11 or newer with venv. Where no package index can be reached, put what
-# requirements.lock names into a folder `packages` beside it, and say --build-arg PIP_NO_INDEX=1.
+# BASE needs Python 3.11 or newer with venv. To build without a package index, download the
+# packages in requirements.lock to a `packages` folder next to it and pass
+# --build-arg PIP_NO_INDEX=1.
 ARG BASE=python:3.13-slim
 
 FROM ${BASE} AS build
 ARG PIP_NO_INDEX
 ARG PIP_INDEX_URL
 ENV PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_NO_CACHE_DIR=1 PIP_ROOT_USER_ACTION=ignore
-# The folder is optional, so its name is a pattern: one that fits nothing is no mistake.
+# The folder is optional, so it is named by a glob, which may match nothing.
 COPY requirements.lock package[s] /packages/
-# Every package of the lock has the hash that stands there; only what the programs need goes on.
+# Verify the hashes of all locked packages. Only the runtime dependencies are installed below.
 RUN python3 -m venv /opt/hvlab \
     && /opt/hvlab/bin/pip download --quiet --no-deps --require-hashes \
         --find-links /packages --dest /packages --requirement /packages/requirements.lock
@@ -23,7 +24,7 @@ RUN /opt/hvlab/bin/pip install --quiet --no-index --find-links /packages . \
 
 FROM ${BASE}
 COPY --from=build /opt/hvlab /opt/hvlab
-# Volumes begin as what lies here, so they belong to the one who writes to them.
+# New volumes inherit the owner and mode of these folders.
 RUN useradd --uid 10001 --no-create-home --shell /usr/sbin/nologin hvlab \
     && install --directory --owner hvlab --group hvlab --mode 0700 \
         /var/lib/hvlab /var/lib/hvlab/witness

@@ -1,9 +1,9 @@
-# Prometheus and Grafana beside any lab of this folder:
+# Prometheus and Grafana as an add-on to any lab in this folder:
 #
 #   docker compose --project-name hvlab --file compose/compose.yaml \
 #       --file compose/compose.monitoring.yaml up --detach
 #
-# Curves are at http://127.0.0.1:3000. Whoever is on this machine may look, and nobody can log in.
+# The dashboard is at http://127.0.0.1:3000. Any local user can view it; login is disabled.
 services:
   prometheus:
     image: ${HVLAB_PROMETHEUS_IMAGE:-prom/prometheus:v3.5.0}

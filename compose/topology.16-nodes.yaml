@@ -1,4 +1,4 @@
-# Sixteen nodes, for drains, placement and regroups of some size: about 4 GB of memory at rest.
+# Sixteen nodes, for larger drains, placements and regroups. Uses about 4 GB of memory when idle.
 name: containers
 networks:
   management: {subnet: 10.0.1.0/24, gateway: true}

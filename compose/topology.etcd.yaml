@@ -1,4 +1,4 @@
-# Three coordinators that share an etcd: one leads, and another takes over when it is gone.
+# Three coordinators that share an etcd cluster. If the leader fails, another takes over.
 name: containers
 networks:
   management: {subnet: 10.0.1.0/24, gateway: true}

@@ -1,4 +1,4 @@
-# Every coordinator of the lab goes by the name `api` on the network of the operators.
+# On the operator network, the name `api` resolves to all coordinators.
 global:
   scrape_interval: 2s
 scrape_configs:

@@ -1,3 +1,6 @@
-"""The lab in containers: its compose file (`addressing`, `document`, and `wires` for their rates),
-its cluster (`forming`), what it runs on (`image`, `docker`, `engine`), and who hurts it (`play`).
+"""The `compose` fabric: a lab that runs in Docker containers.
+
+Start with `compose_file`, which generates the compose file with the help of `addressing`, `stores`
+and `wires`. `image`, `docker` and `engine` provide the image and the container engine. `launch`
+starts a lab, `process_ops` and `faults` inject faults, and `demo` is `make compose-demo`.
 """

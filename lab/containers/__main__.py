@@ -1,4 +1,4 @@
-"""What `make compose-up`, `compose-demo`, `compose-down` and `compose-test` do, by these words."""
+"""Commands behind `make compose-up`, `compose-demo`, `compose-down` and `compose-test`."""
 
 import contextlib
 import os
@@ -31,7 +31,7 @@ SCENARIOS = (
     "the-owner-dies-and-its-guests-start-elsewhere",
     "the-link-dies-while-handing-over-and-the-guest-runs-once",
 )
-"""Played at last: a container that is killed, and rules between two others."""
+"""Scenarios that `test` runs last: one kills a container, one filters traffic between two."""
 
 app = typer.Typer(no_args_is_help=True, add_completion=False, help=__doc__)
 
@@ -41,27 +41,31 @@ def note(line: str) -> None:
 
 
 Profiles = Annotated[
-    list[str] | None, typer.Argument(help="Other than the usual lab, and what is put beside it.")
+    list[str] | None,
+    typer.Argument(help="Compose profiles: an alternative lab, add-on services, or both."),
 ]
 
 
 def api() -> str:
-    """Where the coordinators of the lab that runs are asked, with commas between them."""
+    """Return the comma-separated API URLs of the running lab's coordinators."""
     ports = parts("container", form="{{.Ports}}")
     found = re.findall(rf"(127\.0\.0\.1:\d+)->{USUAL_PORTS.api}/tcp", " ".join(ports))
     if not found:
-        raise LabError("no coordinator has a container that runs: see docker ps --all")
+        raise LabError("no coordinator container is running: see docker ps --all")
     return ",".join(f"http://{at}" for at in sorted(found))
 
 
 AsShipped = Annotated[
-    bool, typer.Option("--as-shipped", help="By the Dockerfile, also where no registry is reached.")
+    bool,
+    typer.Option(
+        "--as-shipped", help="Build from the Dockerfile even if no registry is reachable."
+    ),
 ]
 
 
 @app.command()
 def build(as_shipped: AsShipped = False) -> None:
-    """Make the image of this checkout."""
+    """Build the image from this checkout."""
     image.build(note, as_shipped=as_shipped)
 
 
@@ -73,29 +77,31 @@ def up(profiles: Profiles = None) -> None:
     compose(wanted, "up", "--detach")
     lab = next((name for name in wanted if topology_path(name).exists()), "")
     runner.run(form_at(api(), load_topology(topology_path(lab)), note))
-    note(f"the cluster stands. For hvlab in this shell: export HVLAB_API={api()}")
+    note(f"the cluster is ready. To use hvlab in this shell: export HVLAB_API={api()}")
 
 
 @app.command()
 def demo() -> None:
-    """Move a VM, take a network away, kill a node, in the lab that runs."""
+    """Migrate a VM, disconnect a network and kill a node in the running lab."""
     runner.run(play(api(), note))
 
 
 @app.command()
 def down() -> None:
-    """End the containers and remove their networks and volumes."""
+    """Stop the containers and remove their networks and volumes."""
     remove(f"com.docker.compose.project={PROJECT}")
-    note("containers, networks and volumes are gone")
+    note("removed containers, networks and volumes")
 
 
 @app.command("test")
 def try_all(profiles: Profiles = None, as_shipped: AsShipped = False) -> None:
-    """All of it from nothing to nothing, then scenarios; on its own engine where none runs."""
-    # What stands beside a lab may need programs that only the image of this machine brings.
+    """Run build, up, demo, down and two scenarios. Starts a private engine if none is running."""
+    # Add-on services may need programs that only the image built from this machine contains.
     how = ["--as-shipped"] if as_shipped and not profiles else []
     with _some_engine() as found:
-        _carry_out(replace(found, network=""), CONTAINERS, "build", *how)  # it may download
+        _carry_out(
+            replace(found, network=""), CONTAINERS, "build", *how
+        )  # the build may need the host's network
         try:
             _carry_out(found, CONTAINERS, "up", *(profiles or []))
             _carry_out(found, CONTAINERS, "demo")
@@ -104,26 +110,26 @@ def try_all(profiles: Profiles = None, as_shipped: AsShipped = False) -> None:
                 _carry_out(found, CONTAINERS, "down")
         played = [str(ROOT / "tests/scenarios" / name) for name in SCENARIOS]
         _carry_out(found, "lab", "play", *played, "--fabric", COMPOSE)
-    note("all was as it should be")
+    note("all checks passed")
 
 
 def _interrupt(_signal: int, _frame: FrameType | None) -> None:
-    """Once: what is being cleared away then is cleared away to its end."""
+    """Raise KeyboardInterrupt once and ignore further signals, so that clean-up can finish."""
     for sig in ENDING_SIGNALS:
         signal.signal(sig, signal.SIG_IGN)
     raise KeyboardInterrupt
 
 
 def _carry_out(found: Engine, program: str, word: str, *more: str) -> None:
-    """In a process of its own, which can be where the engine's ports are."""
+    """Run a command in a subprocess, in the network namespace of the engine's published ports."""
     argv = [*found.inside, sys.executable, "-m", program, word, *more]
     with subprocess.Popen(argv, env=child_environment(found.env)) as process:
         try:
             code = process.wait()
         except KeyboardInterrupt:
             process.terminate()
-            process.wait()  # it clears away what it made
-            raise Interrupted(f"stopped in the middle of: {word}") from None
+            process.wait()  # let it clean up
+            raise Interrupted(f"interrupted during: {word}") from None
     if code:
         raise LabError(f"compose-test failed at: {word}")
 
@@ -131,20 +137,20 @@ def _carry_out(found: Engine, program: str, word: str, *more: str) -> None:
 @contextlib.contextmanager
 def _some_engine() -> Iterator[Engine]:
     if not runs_here() and not engine.is_installed():
-        note(f"no container engine runs: installing {', '.join(engine.PACKAGES)}")
+        note(f"no container engine is running: installing {', '.join(engine.PACKAGES)}")
         engine.install()
     if runs_here():
         if parts("container"):
-            raise LabError("the lab of compose/ runs already: end it with make compose-down")
+            raise LabError("the lab in compose/ is already running: stop it with make compose-down")
         yield Engine(dict(os.environ))
         return
-    note("starting a container engine of its own")
+    note("starting a private container engine")
     with engine.own_engine() as found:
         yield found
 
 
 if __name__ == "__main__":
     for number in ENDING_SIGNALS:
-        if signal.getsignal(number) is not signal.SIG_IGN:  # whoever started this clears away
+        if signal.getsignal(number) is not signal.SIG_IGN:  # if ignored, the parent cleans up
             signal.signal(number, _interrupt)
     runner.main(lambda _word: app, runner.LiveRunner(), (ShellError, LabError))

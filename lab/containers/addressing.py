@@ -1,4 +1,4 @@
-"""The fabric of containers: each network of a topology is a docker network with its own subnet."""
+"""Address assignment for containers: each topology network is a Docker network with its subnet."""
 
 from collections.abc import Iterable
 from ipaddress import IPv4Address, IPv4Network
@@ -11,18 +11,24 @@ from lab.topology.san import SAN
 from lab.topology.topology import Topology
 
 STATE = Path("/var/lib/hvlab")
-"""Where every container has its volume."""
+"""The mount point of each container's volume."""
 
 
 def refusal(topology: Topology) -> str | None:
-    """Why containers cannot be what the topology asks for; None if they can."""
+    """Return why the topology cannot run in containers, or None if it can."""
     if topology.san is not None and topology.san.chap is not None:
-        return "its san wants a secret, which would stand in the compose file: leave out chap"
+        return (
+            "the SAN's CHAP secret would be written to the compose file: remove chap from the "
+            "topology"
+        )
     return None
 
 
 def unmade(topology: Topology) -> tuple[str, ...]:
-    """The networks and sites that ask for more than rates and classes, which are made."""
+    """Return the networks and sites whose settings a compose file cannot reproduce.
+
+    It supports rates and traffic classes, but not delay, jitter, loss, half duplex or WAN links.
+    """
 
     def asks(network: str) -> bool:
         nics = (nic(topology, host, network) for host in hosts_on(topology, network))
@@ -34,33 +40,35 @@ def unmade(topology: Topology) -> tuple[str, ...]:
 
 
 def gateway(topology: Topology, network: str) -> IPv4Address:
-    """What docker's bridge is called: the last address that nobody of the lab has."""
+    """Return the address for Docker's bridge: the highest one that no lab host uses."""
     taken = set(addresses(topology, network).values())
     subnet = topology.networks[network].subnet
     last = int(subnet.broadcast_address) - 1
     for number in range(last, int(subnet.network_address), -1):
         if IPv4Address(number) not in taken:
             return IPv4Address(number)
-    raise LabError(f"network {network!r} has no address left for docker: give it a larger subnet")
+    raise LabError(
+        f"network {network!r} has no free address for Docker's bridge: use a larger subnet"
+    )
 
 
 def operators_subnet(taken: Iterable[IPv4Network]) -> IPv4Network:
-    """Where the API is reached from outside: apart from all networks of the topology."""
+    """Return a subnet for external API access that overlaps none of `taken`."""
     networks = tuple(taken)
-    # A corner of 10/8 that few machines have a way to already.
+    # Few hosts already have a route to this part of 10/8.
     free = (IPv4Network(f"10.{octet}.77.0/28") for octet in range(199, 0, -1))
     return next(one for one in free if not any(one.overlaps(network) for network in networks))
 
 
 def own_subnets(topology: Topology) -> tuple[IPv4Network, IPv4Network]:
-    """Those of the operators, and of the coordinators with their etcd."""
+    """Return the operator subnet and the subnet that the coordinators share with etcd."""
     taken = [network.subnet for network in topology.networks.values()]
     operators = operators_subnet(taken)
     return operators, operators_subnet([*taken, operators])
 
 
 def lay_out(topology: Topology) -> Layout:
-    """Who is reached where; each address is given in the compose file, and never changes."""
+    """Return the lab's layout. All addresses are static and written to the compose file."""
     given = {name: addresses(topology, name) for name in topology.networks}
     operators, _ = own_subnets(topology)
 

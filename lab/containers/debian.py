@@ -1,4 +1,4 @@
-"""What the Dockerfile is built on where no registry is reached: a small Debian, from a mirror."""
+"""A minimal Debian base image, built with debootstrap when no registry is reachable."""
 
 import contextlib
 import os
@@ -13,17 +13,17 @@ from lab.containers.docker import ROOT, said
 BASE = "hvlab-base"
 SUITE = "bookworm"
 PACKAGES = "packages"
-"""The folder in which the Dockerfile looks for what it cannot download."""
+"""The folder in which the Dockerfile looks for pre-downloaded packages."""
 
 
 def can_be_made() -> bool:
-    """Debootstrap makes devices and calls chroot."""
+    """Return whether debootstrap is usable. It needs root to create devices and to chroot."""
     return os.geteuid() == 0 and shutil.which("debootstrap") is not None
 
 
 @contextlib.contextmanager
 def base() -> Iterator[tuple[str, Path]]:
-    """Such a base, which the engine has from then on, and all that the Dockerfile copies."""
+    """Import the base image into the engine and yield its name and a temporary build context."""
     with tempfile.TemporaryDirectory(prefix="hvlab-debian-") as name:
         root, packed, context = (Path(name, part) for part in ("root", "root.tar", "context"))
         wanted = ["--variant=minbase", "--include=python3-venv"]
@@ -37,7 +37,7 @@ def base() -> Iterator[tuple[str, Path]]:
 
 
 def _lay_out(context: Path) -> None:
-    """What .dockerignore lets through, beside which there is room for packages."""
+    """Create a build context with the files that .dockerignore allows."""
     context.mkdir()
     ignored = (ROOT / ".dockerignore").read_text(encoding="ascii").splitlines()
     for name in (line[1:] for line in ignored if line.startswith("!")):
@@ -49,7 +49,7 @@ def _lay_out(context: Path) -> None:
 
 
 def _download(version: str, folder: Path) -> None:
-    """All of the lock, for that Python: nobody reaches an index from within the engine."""
+    """Download the locked packages for Python `version`; the build cannot reach an index."""
     lock = ["--no-deps", "--require-hashes", "--requirement", str(ROOT / "requirements.lock")]
     fitting = ["--only-binary", ":all:", "--python-version", version]
     said([sys.executable, "-m", "pip", "download", "--dest", str(folder), *fitting, *lock])

@@ -1,6 +1,7 @@
-"""What is done to the programs of a lab of containers: the engine does it, to all that is in one.
+"""Kill, pause, resume and restart the programs of a container lab.
 
-Only an agent that sleeps while its guests do not is told so by a signal.
+The engine applies each operation to the whole container. The exception is pausing an agent without
+its guests, which uses a signal.
 """
 
 import dataclasses
@@ -23,7 +24,7 @@ Program = TypeVar("Program", bound=ProgramRecord)
 
 
 async def kill(record: LabRecord, target: str, agent_only: bool) -> tuple[Process, ...]:
-    """A container ends with its program, so this is the same for an agent alone."""
+    """Kill the container. `agent_only` has no effect, since a container exits with its program."""
     return await _tell(record, "kill", target)
 
 
@@ -49,7 +50,7 @@ async def restart(record: LabRecord, target: str, agent_only: bool) -> tuple[Pro
 
 
 async def _tell(record: LabRecord, word: str, target: str) -> tuple[Process, ...]:
-    """One of the engine's words, which it answers once it has taken effect."""
+    """Run `docker container COMMAND`, which returns once it has taken effect."""
     await to_engine(lambda: said(["docker", "container", word, container(record, target)]))
     return (program(record, target).process,)
 
@@ -74,5 +75,5 @@ DEEDS: Mapping[str, Deed] = {"kill": kill, "pause": freeze, "resume": thaw, "res
 
 
 def deeds_on(record: LabRecord) -> Mapping[str, Deed]:
-    """As the lab is made: of containers, or of processes."""
+    """Return the process operations for the lab's fabric."""
     return DEEDS if record.fabric == COMPOSE else process_ops.DEEDS

@@ -1,4 +1,4 @@
-"""Docker and compose as people call them, each call with its end: what it printed, or why not."""
+"""Wrappers for the docker and docker compose command lines."""
 
 import functools
 import os
@@ -15,7 +15,7 @@ FOLDER = ROOT / "compose"
 PROJECT = "hvlab"
 IMAGE = "hvlab"
 HAS = "hvlab.has"
-"""The label of an image that names what else is in it."""
+"""The image label that lists the third-party programs in the image."""
 
 TOLD_LINES = 5
 
@@ -23,13 +23,15 @@ TOLD_LINES = 5
 def said(
     argv: Sequence[str], stdin: IO[bytes] | None = None, env: Mapping[str, str] | None = None
 ) -> str:
-    """What the command printed; LabError with its last lines if it failed."""
+    """Run a command and return its output. Raises LabError with its last lines if it fails."""
     try:
         done = subprocess.run(
             argv, stdin=stdin, env=env, capture_output=True, text=True, check=False
         )
     except FileNotFoundError as exc:
-        raise LabError(f"{argv[0]} is not installed: on Debian, make compose-test does it") from exc
+        raise LabError(
+            f"{argv[0]} is not installed: on Debian, make compose-test installs it"
+        ) from exc
     if done.returncode:
         last = " ".join((done.stderr.strip() or done.stdout.strip()).splitlines()[-TOLD_LINES:])
         raise LabError(f"{' '.join(argv)[:80]} failed ({done.returncode}): {last}")
@@ -37,7 +39,7 @@ def said(
 
 
 def works(*argv: str) -> bool:
-    """Whether the command is there and ends well."""
+    """Return whether the command exists and exits with status 0."""
     try:
         return subprocess.run(argv, capture_output=True, check=False).returncode == 0
     except FileNotFoundError:
@@ -45,19 +47,22 @@ def works(*argv: str) -> bool:
 
 
 def runs_here() -> bool:
-    """Whether an engine answers."""
+    """Return whether a container engine responds."""
     return works("docker", "version")
 
 
 def check_engine() -> None:
-    """LabError if there is nobody to ask for containers."""
+    """Raise LabError if no container engine responds."""
     if not runs_here():
-        raise LabError("no container engine answers: start one; make compose-test brings its own")
+        raise LabError(
+            "no container engine is responding: start one, or use make compose-test, which "
+            "starts a private one"
+        )
 
 
 @functools.cache
 def _composing() -> tuple[str, ...]:
-    """The plugin of today, or the program that was before it."""
+    """Return the argv of the compose plugin, or else of the legacy docker-compose."""
     check_engine()
     if works("docker", "compose", "version"):
         return ("docker", "compose")
@@ -67,33 +72,36 @@ def _composing() -> tuple[str, ...]:
 
 
 def compose(profiles: Sequence[str], *words: str) -> str:
-    """A word to the lab of `compose/`, as these profiles have it."""
+    """Run a compose command on the lab in `compose/` with the given profiles."""
     return compose_files(PROJECT, files_of(profiles), *words)
 
 
 def compose_files(project: str, files: Sequence[Path], *words: str) -> str:
-    """A word to the lab that these files make together."""
+    """Run a compose command on the project that `files` define."""
     named = [word for path in files for word in ("--file", str(path))]
     argv = [*_composing(), "--project-name", project, *named, *words]
     return said(argv, env={**_own_images(), **os.environ})
 
 
 def _own_images() -> dict[str, str]:
-    """Settings of compose files for programs of others that our own image has, too."""
+    """Return variables that make compose use our image for the third-party programs it contains."""
     label = f'{{{{index .Config.Labels "{HAS}"}}}}'
     has = said(["docker", "image", "inspect", "--format", label, IMAGE]).split()
     return {f"HVLAB_{name.upper()}_IMAGE": IMAGE for name in has}
 
 
 def files_of(profiles: Sequence[str]) -> tuple[Path, ...]:
-    """A lab of its own comes first, and what is put beside it later; LabError names what is not."""
+    """Return the compose files for `profiles`: the lab first, then the add-ons.
+
+    Raises LabError for an unknown profile or for more than one lab.
+    """
     known = {path.name.split(".")[1] for path in FOLDER.glob("compose.*.yaml")}
     if unknown := sorted(set(profiles) - known):
         names = ", ".join(sorted(known))
-        raise LabError(f"there is no profile {unknown[0]!r}: there are {names}")
+        raise LabError(f"unknown profile {unknown[0]!r}: expected one of {names}")
     labs = [profile for profile in profiles if topology_path(profile).exists()]
     if len(labs) > 1:
-        raise LabError(f"{labs[0]} and {labs[1]} are both labs of their own: choose one of them")
+        raise LabError(f"profiles {labs[0]} and {labs[1]} each define a lab: choose one")
     first = FOLDER / f"compose.{labs[0]}.yaml" if labs else FOLDER / "compose.yaml"
     beside = (FOLDER / f"compose.{name}.yaml" for name in profiles if name not in labs)
     return (first, *beside)
@@ -104,15 +112,16 @@ def topology_path(profile: str = "") -> Path:
 
 
 def parts(kind: str, *filters: str, form: str = "") -> list[str]:
-    """The lab's containers, networks or volumes, whichever profiles it was started with: by their
-    ids, or as docker's `form` shows them.
+    """List the lab's containers, networks or volumes, regardless of profile.
+
+    Returns their ids, or one line each in the given Docker format.
     """
     labels = (f"project={PROJECT}", *filters)
     return labelled(kind, *(f"com.docker.compose.{label}" for label in labels), form=form)
 
 
 def labelled(kind: str, *labels: str, form: str = "") -> list[str]:
-    """All containers, networks or volumes that have these labels, in the same way."""
+    """List the containers, networks or volumes with all of `labels`, as ids or formatted lines."""
     every = ("--all",) if kind == "container" else ()
     shown = ("--format", form) if form else ("--quiet",)
     wanted = [word for label in labels for word in ("--filter", f"label={label}")]
@@ -120,7 +129,7 @@ def labelled(kind: str, *labels: str, form: str = "") -> list[str]:
 
 
 def remove(*labels: str) -> int:
-    """End and remove what has these labels: containers, networks and volumes; how many."""
+    """Remove the containers, networks and volumes with all of `labels`; return the count."""
     gone = 0
     for kind, how in (("container", ["--force"]), ("network", []), ("volume", [])):
         if found := labelled(kind, *labels):
@@ -130,7 +139,7 @@ def remove(*labels: str) -> int:
 
 
 def container(service: str) -> str:
-    """The id of a program's container, which stands or has ended."""
+    """Return the id of a service's container, running or exited."""
     found = parts("container", f"service={service}")
     if not found:
         raise LabError(f"{service} has no container: start the lab with make compose-up")
@@ -138,5 +147,5 @@ def container(service: str) -> str:
 
 
 def network(name: str) -> str:
-    """What docker calls a network of the topology."""
+    """Return Docker's name for a topology network."""
     return f"{PROJECT}_{name}"

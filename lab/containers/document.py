@@ -1,6 +1,6 @@
-"""The compose file of a topology: a container for each program, a docker network for each network.
+"""Generate a topology's compose file: one container per program, one Docker network per network.
 
-Every program is told the same words as in a lab of processes, so it does not know the difference.
+Each program gets the same arguments as in a lab of processes.
 """
 
 import sys
@@ -25,22 +25,22 @@ from lab.topology.topology import Topology
 
 PYTHON = "/opt/hvlab/bin/python"
 PROGRAMS = Programs(agent=("agent",), coordinator=("coordinator",), san=("san",))
-"""The image is called with the name of a program and its words."""
+"""The image's entry point takes a module name and its arguments."""
 
 IMAGE = "${HVLAB_IMAGE:-hvlab}"
 API = "api"
-"""The name of all coordinators on the network of the operators."""
+"""The DNS alias of all coordinators on the operator network."""
 
 WIRES = "lab.containers.wires"
 SHAPING = ("NET_ADMIN", "SETGID", "SETUID", "KILL")
-"""To shape interfaces, then to become a user without rights, and to end that user's program."""
+"""Capabilities to shape interfaces, switch to an unprivileged user and signal its program."""
 
 ADAPTERS = ("SYS_ADMIN", "NET_ADMIN", "NET_RAW", "NET_BIND_SERVICE")
-"""To give a VM a network adapter of its own: only a lab that is played with has so much trust."""
+"""Capabilities to give a VM a dedicated network adapter. Granted only to scenario labs."""
 
 LOGGED = "lab.containers.logged"
 LAB = "hvlab.lab"
-"""The label of what belongs to a lab with a folder on this machine: that folder."""
+"""The label on the objects of a lab that has a folder on this machine. Its value is that folder."""
 
 WITNESS = "witness"
 WITNESS_VOLUME = f"{WITNESS}:{STATE / WITNESS}"
@@ -49,11 +49,12 @@ Document = dict[str, Any]
 
 
 def document(topology: Topology, state: Path = STATE) -> Document:
-    """All of it, as plain data; LabError if containers cannot be what the topology asks for.
-    `state` is where the programs find their folders.
+    """Return the compose document. Raises LabError if the topology cannot run in containers.
+
+    `state` is the parent of the programs' state folders.
     """
     if reason := refusal(topology):
-        raise LabError(f"{topology.name} cannot be made of containers: {reason}")
+        raise LabError(f"{topology.name} cannot run in containers: {reason}")
     layout = lay_out(topology)
     san = {SAN: _san(topology, layout, state)} if topology.san is not None else {}
     etcd = stores.services(topology)
@@ -76,12 +77,12 @@ def document(topology: Topology, state: Path = STATE) -> Document:
 
 
 def document_at(topology: Topology, folder: Path, owner: str) -> Document:
-    """The same lab, but what its programs keep and say is in `folder` of this machine, as in a lab
-    of processes: whoever hurts it, or looks at it, finds everything there.
+    """Return a compose document that keeps state and logs in the host's `folder`.
 
-    The folder belongs to `owner`, as UID:GID. Nobody waits for anybody, and no port is taken here.
+    Fault injection and inspection then find the same files as in a lab of processes. `owner` is the
+    folder's UID:GID. The services have no start order and publish no ports.
     """
-    written = str(folder).replace("$", "$$")  # a single one is a setting, in such a file
+    written = str(folder).replace("$", "$$")  # compose interpolates a single $
     made = document(topology, Path(written))
     label, left_out = {LAB: written}, ("healthcheck", "depends_on", "ports")
     made["services"].pop(WITNESS, None)
@@ -106,7 +107,7 @@ def document_at(topology: Topology, folder: Path, owner: str) -> Document:
 
 
 def _witness_folder(topology: Topology, state: Path) -> Path | None:
-    """Where the witness lies, unless it is a disk of the san or there is none."""
+    """Return the witness folder, or None for a disk witness or no witness."""
     witness = topology.quorum.witness
     if witness is None or witness_lun(topology) is not None:
         return None
@@ -114,7 +115,7 @@ def _witness_folder(topology: Topology, state: Path) -> Path | None:
 
 
 def _witness(folder: Path) -> Document:
-    """Ends once the folder is there, which all nodes share."""
+    """Return a one-shot service that creates the witness folder that all nodes share."""
     return {
         "image": IMAGE,
         "entrypoint": ["install", "--directory", "--mode=0700", str(folder)],
@@ -176,7 +177,10 @@ def _service(
     healthy: Sequence[str],
     outside: Mapping[str, str] = MappingProxyType({}),
 ) -> Document:
-    """`outside` is on none of the topology's networks, and never shaped."""
+    """Return a program's service.
+
+    `outside` maps non-topology networks, never shaped, to addresses.
+    """
     shaped = [word for at in addresses.items() for word in wires.words(topology, name, *at)]
     root = {"user": "root", "cap_add": list(SHAPING)} if shaped else {}
     return {
@@ -202,12 +206,14 @@ def _service(
 
 
 def _listens(port: int) -> list[str]:
-    """Looks whether anybody does, in the kernel's list: to connect would be an event in a log."""
+    """Return a health check that finds a listener in /proc/net/tcp; connecting would log an
+    event.
+    """
     return ["grep", "-q", f":{port:04X} 00000000:0000 0A", "/proc/net/tcp"]
 
 
 def _networks(topology: Topology) -> Document:
-    """None leads outside but that of the operators, which belongs to no node."""
+    """Return the networks. All are internal except the operator network, which no node is on."""
     made: Document = {}
     for name, network in topology.networks.items():
         pool = {"subnet": str(network.subnet), "gateway": str(gateway(topology, name))}
@@ -215,7 +221,7 @@ def _networks(topology: Topology) -> Document:
         if network.mtu is not None:
             made[name]["driver_opts"] = {"com.docker.network.driver.mtu": str(network.mtu)}
     subnet, _ = own_subnets(topology)
-    # Who stands beside the lab gets one of the last addresses: those of coordinators are given.
+    # Add-on services get the last addresses, so they cannot take a coordinator's static one.
     *_, for_others = subnet.subnets(new_prefix=30)
     pool = {"subnet": str(subnet), "gateway": str(subnet[1]), "ip_range": str(for_others)}
     outside = {OPERATORS: {"ipam": {"config": [pool]}}}
@@ -223,14 +229,14 @@ def _networks(topology: Topology) -> Document:
 
 
 class _Plain(yaml.SafeDumper):
-    """Writes the same list twice rather than a mark and a reference to it."""
+    """A YAML dumper that repeats values instead of emitting anchors and aliases."""
 
     def ignore_aliases(self, data: Any) -> bool:
         return True
 
 
 def compose_text(topology: Topology, source: str) -> str:
-    """The file, which says how it is made anew from `source`."""
+    """Return the compose file, headed by the command that regenerates it from `source`."""
     return f"# Made by: hvlab topology compose {source}\n{text(document(topology))}"
 
 

@@ -1,7 +1,7 @@
-"""A container engine of our own where none runs: it lives in namespaces that nobody else sees.
+"""A private container engine, started in new network and mount namespaces if none is running.
 
-What it does to interfaces, packet filters and mounts ends with it, and the machine's own are never
-touched. So its ports are reached from within its network namespace only.
+Its interfaces, packet filters and mounts disappear with it, and the host's are never touched. Its
+published ports are therefore reachable only from inside its network namespace.
 """
 
 import contextlib
@@ -25,7 +25,7 @@ from lab.process.interrupts import ending_as_by_ctrl_c, uninterrupted
 
 PACKAGES = ("docker.io", "docker-compose")
 FOLDERS, LOCK, PID = "hvlab-engine-", "lock", "pid"
-"""An engine of our own keeps all it has in a folder of such a name; its maker holds the lock."""
+"""A private engine keeps its state in a folder with this prefix; its parent holds the lock."""
 
 READY_WITHIN_S = 30.0
 END_WITHIN_S = 60.0
@@ -34,16 +34,18 @@ TRACES = (
     *map(Path, ("/etc/docker", "/run/docker", "/run/containerd", "/sys/fs/cgroup/docker")),
     *(path / "docker" for path in sorted(Path("/sys/fs/cgroup").glob("*/"))),
 )
-"""What an engine makes outside of its own folders."""
+"""Paths that an engine creates outside its own folders."""
 
 
 @dataclass(frozen=True, slots=True)
 class Engine:
-    """How commands reach it: by an environment, and its ports by the words `inside` before them."""
+    """How to reach an engine: `env` for the docker CLI, a command prefix for its published
+    ports.
+    """
 
     env: dict[str, str]
     network: str = ""
-    """The namespace that its ports are in; empty: that of this process."""
+    """The network namespace of the published ports; empty for the current one."""
 
     @property
     def inside(self) -> tuple[str, ...]:
@@ -51,10 +53,11 @@ class Engine:
 
 
 def install() -> None:
-    """Debian's engine. Where there is systemd, it starts one at once."""
+    """Install Debian's Docker packages. Under systemd this also starts the engine."""
     if os.geteuid() != 0 or not Path("/etc/debian_version").exists():
         raise LabError(
-            "no container engine runs: start one, or be root on Debian, where one is made for this"
+            "no container engine is running: start one, or run as root on Debian to have one "
+            "installed"
         )
     apt = ["env", "DEBIAN_FRONTEND=noninteractive", "apt-get", "-qq"]
     said([*apt, "update"])
@@ -69,19 +72,19 @@ def is_installed() -> bool:
 
 @contextlib.contextmanager
 def ready_engine(note: Callable[[str], None]) -> Iterator[None]:
-    """The engine that runs, or one of our own, which ends with the context; it has our image.
+    """Provide an engine with our image: the running one, or a private one for this context.
 
-    This process goes where the ports of containers are, and stays there.
+    With a private engine, the caller enters its network namespace and stays there.
     """
     check_rights()
     with contextlib.ExitStack() as stack:
         if not runs_here():
             if not is_installed():
                 raise LabError(
-                    "no container engine runs, and none is installed: on Debian, apt-get install "
-                    f"{' '.join(PACKAGES)}; or use --fabric netns"
+                    "no container engine is running or installed: on Debian, run apt-get install "
+                    f"{' '.join(PACKAGES)}, or use --fabric netns"
                 )
-            note("no container engine runs: starting one that ends with this")
+            note("no container engine is running: starting a temporary one")
             stack.enter_context(ending_as_by_ctrl_c())
             found = stack.enter_context(own_engine())
             os.environ.update(found.env)
@@ -92,7 +95,7 @@ def ready_engine(note: Callable[[str], None]) -> Iterator[None]:
 
 @contextlib.contextmanager
 def own_engine() -> Iterator[Engine]:
-    """One of our own. It ends with the context, and all that it keeps is removed."""
+    """Run a private engine for the duration of the context, then remove all its state."""
     folder = Path(tempfile.mkdtemp(prefix=FOLDERS))
     with locked(folder / LOCK):
         try:
@@ -104,12 +107,12 @@ def own_engine() -> Iterator[Engine]:
 
 
 def clear() -> int:
-    """Remove what engines of our own have left whose makers were killed; how many."""
+    """Remove the state of private engines whose parent was killed; return how many there were."""
     return sum(map(_clear, Path(tempfile.gettempdir()).glob(f"{FOLDERS}*")))
 
 
 def _clear(folder: Path) -> bool:
-    """Whether it was one: of this person, and nobody holds it any more."""
+    """Remove `folder` if it is this user's and unlocked; return whether it was."""
     if not (folder / LOCK).is_file() or folder.stat().st_uid != os.geteuid():
         return False
     with locked(folder / LOCK, wait=False) as was_left:
@@ -120,9 +123,12 @@ def _clear(folder: Path) -> bool:
 
 
 def _until_ended(folder: Path) -> None:
-    """The kernel told the engine to end when its maker died, and it ends its containers first."""
+    """Wait for an orphaned engine to stop its containers and exit; kill it on timeout.
+
+    The kernel sent it SIGTERM when its parent died.
+    """
     give_up_at = time.monotonic() + END_WITHIN_S
-    with contextlib.suppress(OSError, ValueError):  # it is gone, or never came to be
+    with contextlib.suppress(OSError, ValueError):  # it has exited or never started
         pid = int((folder / PID).read_text(encoding="ascii"))
         while str(folder).encode() in Path(f"/proc/{pid}/cmdline").read_bytes():
             if time.monotonic() >= give_up_at:
@@ -134,7 +140,7 @@ def _until_ended(folder: Path) -> None:
 def _engine_in(folder: Path) -> Iterator[Engine]:
     socket, log = f"unix://{folder}/docker.sock", folder / "dockerd.log"
     argv = [
-        # If this process is killed the engine gets a signal, and ends in order.
+        # If this process is killed, the engine gets SIGTERM and shuts down cleanly.
         *("setpriv", "--pdeathsig", "TERM", "unshare", "--net", "--mount", "dockerd"),
         *("--host", socket, "--data-root", f"{folder}/data", "--exec-root", f"{folder}/exec"),
         *("--pidfile", f"{folder}/{PID}", "--userland-proxy=false", "--bip", "10.90.0.1/24"),
@@ -171,7 +177,7 @@ def _until_ready(dockerd: "subprocess.Popen[bytes]", socket: str, log: Path) -> 
     while not works("docker", "--host", socket, "version"):
         if dockerd.poll() is not None or time.monotonic() >= give_up_at:
             last = log.read_text(errors="replace").strip().splitlines()[-1:]
-            raise LabError(f"the container engine does not start: {' '.join(last)}")
+            raise LabError(f"the container engine failed to start: {' '.join(last)}")
         time.sleep(LOOK_EVERY_S)
 
 
@@ -185,7 +191,7 @@ def _end(dockerd: "subprocess.Popen[bytes]") -> None:
 
 
 def _remove(path: Path) -> None:
-    """A group of processes is a folder whose files nobody can remove, nor has to."""
+    """Remove a folder tree. A cgroup takes only rmdir, since its files cannot be deleted."""
     if path.is_relative_to("/sys"):
         with contextlib.suppress(OSError):
             path.rmdir()

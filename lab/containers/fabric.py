@@ -1,4 +1,4 @@
-"""The fabric `compose`: an engine's own networks, between containers, for scenarios."""
+"""The `compose` fabric, which runs scenarios in containers on Docker networks."""
 
 import contextlib
 import json
@@ -14,11 +14,12 @@ from lab.fabric.layout import COMPOSE, Layout
 from lab.home import Home
 from lab.netns.entering import missing_rights
 from lab.topology.topology import Topology
+from protocol.units import plural
 
 
 @dataclass(frozen=True, slots=True)
 class Compose:
-    """Lets docker give every program of a lab the addresses of the topology's subnets."""
+    """A fabric in which Docker gives each program its addresses in the topology's subnets."""
 
     name: str = COMPOSE
 
@@ -26,9 +27,9 @@ class Compose:
         return ()
 
     def take(self, topology: Topology, home: Home) -> Layout:
-        """Says who will be where, if nothing is in the way; compose makes the networks later."""
+        """Check the preconditions and return the layout. Compose creates the networks later."""
         if refused := refusal(topology):
-            raise TopologyError(f"{topology.name} cannot be made of containers: {refused}")
+            raise TopologyError(f"{topology.name} cannot run in containers: {refused}")
         check_rights()
         check_engine()
         _check_free(topology)
@@ -36,35 +37,38 @@ class Compose:
 
     def give_back(self, home: Home, lab: str) -> None:
         if shutil.which("docker") is not None:
-            with contextlib.suppress(LabError):  # with its engine a lab is gone, too
+            with contextlib.suppress(LabError):  # if the engine is gone, so is the lab
                 remove(f"{LAB}={home.folder(lab)}")
 
     def clear(self, home: Home) -> tuple[str, ...]:
-        """Containers of this home whose lab has no folder, and engines whose makers are dead."""
-        from lab.containers import engine  # loads all that starts labs
+        """Remove this home's containers whose lab folder is gone, and orphaned private engines."""
+        from lab.containers import engine  # deferred: imports the launch code
 
         lines = [
-            f"{lab}: removed {remove(f'{LAB}={home.folder(lab)}')} containers, networks and volumes"
-            " that were left"
+            f"{lab}: removed leftover containers, networks and volumes "
+            f"({remove(f'{LAB}={home.folder(lab)}')} in total)"
             for lab in _labs_of(home)
             if not home.folder(lab).exists()
         ]
         if count := engine.clear():
-            lines.append(f"container engines whose labs were killed: removed what {count} left")
+            lines.append(f"removed the state of {plural(count, 'orphaned container engine')}")
         return tuple(lines)
 
 
 def check_rights() -> None:
-    """LabError if we may neither look into containers nor cut what is between them."""
+    """Raise LabError without the capabilities to inspect containers and filter their traffic."""
     if missing := missing_rights():
         raise LabError(
-            f"the fabric {COMPOSE} needs {' and '.join(missing)}, which root has: "
-            "start it as root, or use --fabric loopback, which needs none"
+            f"the {COMPOSE} fabric needs {' and '.join(missing)}: run as root, or use --fabric "
+            "loopback, which needs no privileges"
         )
 
 
 def _check_free(topology: Topology) -> None:
-    """The engine would say the same, but not whose the addresses are."""
+    """Raise LabError if a subnet is in use.
+
+    Unlike Docker's error, it names the conflicting network.
+    """
     wanted = [*(network.subnet for network in topology.networks.values()), *own_subnets(topology)]
     ids = said(["docker", "network", "ls", "--quiet"]).split()
     for network in json.loads(said(["docker", "network", "inspect", *ids])) if ids else ():
@@ -72,13 +76,13 @@ def _check_free(topology: Topology) -> None:
             taken = IPv4Network(pool["Subnet"]) if ":" not in pool["Subnet"] else None
             if taken is not None and any(taken.overlaps(subnet) for subnet in wanted):
                 raise LabError(
-                    f"docker's network {network['Name']} has {taken}, which {topology.name} needs: "
-                    "end the lab that it belongs to, as with make compose-down"
+                    f"Docker network {network['Name']} uses {taken}, which {topology.name} needs: "
+                    "stop the lab that owns it, for example with make compose-down"
                 )
 
 
 def _labs_of(home: Home) -> tuple[str, ...]:
-    """The labs of this home that containers, networks or volumes name, whether they run or not."""
+    """Return this home's labs, running or not, that have containers, networks or volumes."""
     if shutil.which("docker") is None:
         return ()
     folder, named = home.folder("x").parent, set[str]()

@@ -1,5 +1,6 @@
-"""What hurts the wires of a lab of containers: its engine unplugs them, and the kernel drops what
-passes the bridges between them.
+"""Network faults in a container lab.
+
+The engine disconnects interfaces, and nftables rules drop packets on its bridges.
 """
 
 import asyncio
@@ -16,18 +17,19 @@ from lab.netns import records
 from lab.netns.cuts import Cut, rules
 from lab.netns.entering import apart, inside
 from lab.process.procfs import runs
+from protocol.units import plural
 
 NOWHERE = "hvlab-nowhere"
-"""Stands for the port of a container that has none now: no interface is called so."""
+"""Placeholder for the bridge port of a container that has none. It matches no interface."""
 
 
 async def unplug(record: LabRecord, node: str) -> None:
-    """The node's interfaces are gone, with their addresses."""
+    """Remove the node's interfaces and their addresses."""
     await _plugs(record, node, "disconnect")
 
 
 async def plug(record: LabRecord, node: str) -> None:
-    """They are back, with the addresses that they had."""
+    """Restore the node's interfaces with their previous addresses."""
     await _plugs(record, node, "connect")
     cut_again(record)
 
@@ -45,30 +47,33 @@ async def _plugs(record: LabRecord, node: str, word: str) -> None:
 
 
 def rewire(record: LabRecord, cuts: Iterable[Cut]) -> None:
-    """From now on these cuts hold, and no others."""
-    from lab.netns import filtering  # loads what speaks netlink
+    """Replace the active cuts with `cuts`."""
+    from lab.netns import filtering  # deferred: imports the netlink library
 
     ports = dict(_ports(record))
     wanted = rules(cuts, USUAL_PORTS, lambda *of: ports.get(of, NOWHERE))
     filtering.prepare("")
     shown = filtering.replace("", wanted)
     if shown != len(wanted):
-        raise Inconclusive(f"{len(wanted)} rules were set, but the kernel shows {shown}")
+        raise Inconclusive(f"set {plural(len(wanted), 'rule')}, but the kernel reports {shown}")
 
 
 def cut_again(record: LabRecord) -> None:
-    """To be called when a container has new interfaces: no rule names their ports yet."""
+    """Reapply the stored cuts.
+
+    Call it when a container has new interfaces, which no rule matches.
+    """
     if cuts := records.cuts(record.state_dir):
         rewire(record, cuts)
 
 
 def _ports(record: LabRecord) -> Iterator[tuple[tuple[str, str], str]]:
-    """By host and network: how the end of its wire is called that is in the engine's bridge."""
+    """Yield ((host, network), name of the bridge port) for each running program."""
     names = apart(_names)
     for program in (*record.nodes, *record.coordinators, *record.sans):
         if not runs(program.process):
             continue
-        with contextlib.suppress(OSError):  # it has just ended
+        with contextlib.suppress(OSError):  # it has just exited
             peers = inside(f"/proc/{program.pid}/ns/net", _peers)
             for network, address in program.addresses.items():
                 if address in peers:
@@ -76,7 +81,7 @@ def _ports(record: LabRecord) -> Iterator[tuple[tuple[str, str], str]]:
 
 
 def _names() -> dict[int, str]:
-    """Of all interfaces of the namespace that we are in, by their index."""
+    """Return the current namespace's interface names by index."""
     from pyroute2 import IPRoute
 
     with IPRoute() as kernel:
@@ -84,7 +89,7 @@ def _names() -> dict[int, str]:
 
 
 def _peers() -> dict[str, int]:
-    """By address, in the namespace that we are in: the index of the other end of its wire."""
+    """Map each address in the current namespace to the index of its interface's veth peer."""
     from pyroute2 import IPRoute
 
     with IPRoute() as kernel:

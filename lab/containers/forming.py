@@ -1,4 +1,4 @@
-"""A cluster of programs that somebody else has started, found by the URL of their API."""
+"""Form a cluster from programs that are already running, given their API URL."""
 
 from collections.abc import Callable
 
@@ -10,7 +10,7 @@ from lab.topology.topology import Topology
 
 
 async def form_at(url: str, topology: Topology, note: Callable[[str], None]) -> bool:
-    """Whether it formed now; False: it had before, and nothing was changed."""
+    """Form the cluster and return True, or return False without changes if it already exists."""
     api = Client(url)
     if (await api.get("/status"))["cluster"] is not None:
         return False

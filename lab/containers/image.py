@@ -1,4 +1,4 @@
-"""The image: by the Dockerfile where there is a base for it, else of what this machine has."""
+"""Build the image: from the Dockerfile if a base image is available, else from local files."""
 
 import hashlib
 import importlib.metadata
@@ -14,25 +14,23 @@ from lab.containers.docker import FOLDER, IMAGE, ROOT, check_engine, said, works
 from lab.errors import LabError
 
 PYTHON = "python:3.13-slim"
-"""As the Dockerfile has it."""
+"""The Dockerfile's default base image."""
 
 MADE_OF = "hvlab.made-of"
-"""The label of an image that tells what of ours is in it."""
+"""The image label that holds the hash of hvlab's source files."""
 
 Note = Callable[[str], None]
 
 
 def provide(note: Note) -> None:
-    """The image that HVLAB_IMAGE names, or that of this checkout, which is made if it is not there.
+    """Ensure that the image exists: the one in HVLAB_IMAGE, or else one built from this checkout.
 
-    LabError if there is none of that name.
+    Raises LabError if the image in HVLAB_IMAGE is missing and cannot be pulled.
     """
     check_engine()
     if named := os.environ.get("HVLAB_IMAGE"):
         if not works("docker", "image", "inspect", named) and not works("docker", "pull", named):
-            raise LabError(
-                f"there is no image {named!r}, which HVLAB_IMAGE names: build or pull it"
-            )
+            raise LabError(f"image {named!r} (from HVLAB_IMAGE) not found: build or pull it")
         return
     form = f'{{{{index .Config.Labels "{MADE_OF}"}}}}'
     there = works("docker", "image", "inspect", IMAGE)
@@ -42,7 +40,7 @@ def provide(note: Note) -> None:
 
 
 def made_of() -> str:
-    """By which two checkouts are told apart: all that is ours in the image."""
+    """Return a hash of the hvlab files that go into the image."""
     found = hashlib.sha256()
     for name, path in package_files():
         found.update(f"{name} {path.stat().st_size}\0".encode())
@@ -51,18 +49,21 @@ def made_of() -> str:
 
 
 def build(note: Note, *, as_shipped: bool = False) -> None:
-    """Make the image `hvlab` of this checkout; `as_shipped`: by the Dockerfile if that can be."""
+    """Build the `hvlab` image from this checkout.
+
+    Without a registry, `as_shipped` uses the Dockerfile on a debootstrap base if possible.
+    """
     check_engine()
     if works("docker", "image", "inspect", PYTHON) or works("docker", "pull", PYTHON):
         note(f"building the image on {PYTHON}")
         _by_dockerfile(ROOT, ["PIP_INDEX_URL"] if "PIP_INDEX_URL" in os.environ else [])
         return
     if as_shipped and debian.can_be_made():
-        note("no registry is reached: building the image on a Debian that debootstrap makes")
+        note("no registry is reachable: building the image on a debootstrap base")
         with debian.base() as (base, context):
             _by_dockerfile(context, [f"BASE={base}", "PIP_NO_INDEX=1"])
         return
-    note("no registry is reached: making the image of this machine's own Python")
+    note("no registry is reachable: building the image from this machine's Python")
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
     machine_image.make(IMAGE, needed(project["dependencies"]), {MADE_OF: made_of()})
 
@@ -74,7 +75,7 @@ def _by_dockerfile(context: Path, arguments: list[str]) -> None:
 
 
 def _requirements(name: str) -> list[str] | None:
-    """What an installed package says that it needs; None: it is not here."""
+    """Return a package's declared requirements, or None if it is not installed."""
     try:
         return importlib.metadata.requires(name) or []
     except importlib.metadata.PackageNotFoundError:
@@ -84,7 +85,10 @@ def _requirements(name: str) -> list[str] | None:
 def needed(
     dependencies: list[str], requirements: Callable[[str], list[str] | None] = _requirements
 ) -> list[str]:
-    """The installed packages that these come to; what is not here is for other systems."""
+    """Return `dependencies` and their transitive requirements.
+
+    Packages that are not installed are assumed to be for other platforms and are skipped.
+    """
     found: dict[str, None] = {}
     left = list(dependencies)
     while left:

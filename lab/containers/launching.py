@@ -1,4 +1,4 @@
-"""One start of a lab of containers: its compose file, its containers, and who is who in them."""
+"""Start a container lab: write its compose file, start it and record its processes."""
 
 import asyncio
 import dataclasses
@@ -24,6 +24,7 @@ from lab.home import (
     StoreRecord,
     write_record,
 )
+from lab.polling import Poll
 from lab.process.procfs import Process, boot_id, everybody
 from lab.topology.san import SAN, witness_lun
 from lab.topology.topology import Topology, dump_topology
@@ -36,7 +37,10 @@ Program = TypeVar("Program", bound=ProgramRecord)
 
 
 class ContainerLaunch:
-    """What it has started so far is found by the lab's label from the first moment on."""
+    """One launch.
+
+    Everything it creates carries the lab's label, so a partial launch can be undone.
+    """
 
     def __init__(
         self, topology: Topology, layout: Layout, folder: Path, ready_within_s: float
@@ -72,7 +76,7 @@ class ContainerLaunch:
         return self.record
 
     async def _answered(self, one: CoordinatorRecord) -> None:
-        """A container runs from the first moment on, and its program is ready seconds later."""
+        """Wait for a coordinator's API, which comes up seconds after its container."""
         try:
             api = Client(one.ready["api"], patience_s=self.ready_within_s)
             await api.get("/status")
@@ -124,7 +128,7 @@ class ContainerLaunch:
 
 
 def project(record: LabRecord) -> str:
-    """What compose calls the lab."""
+    """Return the lab's compose project name."""
     return f"hvlab-{record.name}"
 
 
@@ -134,7 +138,7 @@ def owner_of(folder: Path) -> str:
 
 
 async def to_engine(work: Callable[[], Found]) -> Found:
-    """What the engine was told to do is done to its end, also if nobody waits for it any more."""
+    """Run a blocking engine call in a thread. If cancelled, wait for the call to finish first."""
     doing = asyncio.ensure_future(asyncio.to_thread(work))
     try:
         return await asyncio.shield(doing)
@@ -146,37 +150,34 @@ async def to_engine(work: Callable[[], Found]) -> Found:
 async def programs(
     record: LabRecord, names: Collection[str], within_s: float
 ) -> dict[str, Process]:
-    """The program in each of these containers, as this machine's kernel knows it."""
-    give_up_at = asyncio.get_running_loop().time() + within_s
-    while True:
+    """Wait for the program in each named container and return its process as the host sees it."""
+    async for _ in Poll(within_s, LOOK_EVERY_S):
         heads = await to_engine(lambda: _heads(record))
         if ended := [name for name in names if not heads.get(name)]:
             raise StartFailed(
-                f"{ended[0]} ended before it was ready{_last_words(record, ended[0])}"
+                f"{ended[0]} exited before it was ready{_last_words(record, ended[0])}"
             )
         children = {one.parent: one.process for one in everybody()}
         found = {name: children[heads[name]] for name in names if heads[name] in children}
         if len(found) == len(names):
             return found
-        if asyncio.get_running_loop().time() >= give_up_at:
-            missing = ", ".join(name for name in names if name not in found)
-            raise StartFailed(
-                f"{missing} has no process on this machine: the engine must run here, and not in "
-                "a machine of its own"
-            )
-        await asyncio.sleep(LOOK_EVERY_S)
+    missing = ", ".join(name for name in names if name not in found)
+    raise StartFailed(
+        f"no process found on this machine for {missing}: the container engine must run "
+        "locally, not in a VM or on another host"
+    )
 
 
 def container(record: LabRecord, name: str) -> str:
-    """The id of a program's container, which runs or has ended."""
+    """Return the id of a program's container, running or exited."""
     found = labelled("container", f"{LAB}={record.state_dir}", f"{SERVICE}={name}")
     if not found:
-        raise LabError(f"{name} has no container any more: end the lab with hvlab down")
+        raise LabError(f"{name} no longer has a container: stop the lab with hvlab down")
     return found[0]
 
 
 def _heads(record: LabRecord) -> dict[str, int]:
-    """The first process of each container, which is docker's own; 0: it has ended."""
+    """Return the pid of each container's init process, or 0 if it has exited."""
     ids = labelled("container", f"{LAB}={record.state_dir}")
     form = f'{{{{index .Config.Labels "{SERVICE}"}}}} {{{{.State.Pid}}}}'
     shown = said(["docker", "container", "inspect", "--format", form, *ids]).splitlines()

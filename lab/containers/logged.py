@@ -1,4 +1,4 @@
-"""Becomes a program that writes what it says into a file, behind what its earlier lives have said.
+"""Append stdout and stderr to a file, then exec a program.
 
 `python -m lab.containers.logged FILE -- agent --node ...`
 """

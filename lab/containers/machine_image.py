@@ -1,7 +1,7 @@
-"""The image where no registry is reached: this machine's own Python, packages and libraries.
+"""Build the image from this machine's Python, packages and libraries, without a registry.
 
-It takes seconds, since nothing is fetched or built, and the programs in it are called as in the
-image of the Dockerfile. What is in it is what `hvlab` here runs with.
+This takes seconds, since nothing is downloaded. Programs are invoked as in the Dockerfile's image,
+and run with the same package versions as the local `hvlab`.
 """
 
 import importlib.metadata
@@ -22,18 +22,18 @@ from lab.containers.docker import HAS, ROOT, said
 from lab.errors import LabError
 
 HOME = Path("/opt/hvlab")
-"""As in the Dockerfile."""
+"""The same path as in the Dockerfile."""
 
 OTHERS = ("etcd", "prometheus")
 PROGRAMS = ("grep", "install", "openssl", *OTHERS)
-"""What containers call besides Python, as far as it is here."""
+"""Programs that containers run besides Python; copied if installed."""
 
 BIN = Path("/usr/local/bin")
-"""Where they find it, wherever it is here."""
+"""Where those programs go in the image."""
 
 SETTINGS = ("/etc/ld.so.cache", "/usr/lib/ssl/openssl.cnf", "/etc/ssl/openssl.cnf")
 LEFT_OUT = re.compile("tests?|idlelib|tkinter|turtledemo|ensurepip|(site|dist)-packages|config-.*")
-"""Folders that no program needs."""
+"""Folders to exclude from the image."""
 
 USER_ID = 10001
 USERS = (
@@ -45,7 +45,7 @@ FOLDERS = {
     "var/lib/hvlab": (0o700, USER_ID),
     "var/lib/hvlab/witness": (0o700, USER_ID),
 }
-"""Volumes begin as what lies here: with a mode and whose it is."""
+"""Mode and owner of each mount point; new volumes inherit them."""
 
 CHANGES = (
     *("USER hvlab", "ENV PYTHONUNBUFFERED=1 PATH=/usr/local/bin"),
@@ -54,7 +54,7 @@ CHANGES = (
 
 
 def make(tag: str, distributions: Iterable[str], labels: Mapping[str, str]) -> None:
-    """Give the engine an image `tag` with these packages and the programs of this checkout."""
+    """Import an image `tag` that holds `distributions` and this checkout's packages."""
     python = Path(sys.executable).resolve()
     stdlib, site = Path(sysconfig.get_path("stdlib")), Path(sysconfig.get_path("purelib"))
     inside = HOME / "lib" / stdlib.name / "site-packages"
@@ -86,7 +86,7 @@ def _below(folder: Path) -> Iterator[Path]:
 
 
 def _installed(site: Path, distributions: Iterable[str]) -> Iterator[Path]:
-    """The files of packages that lie where Python finds them, and not what else they brought."""
+    """Yield the distributions' files that are inside site-packages and not excluded."""
     for name in distributions:
         for entry in importlib.metadata.files(name) or ():
             path = site / entry
@@ -96,7 +96,7 @@ def _installed(site: Path, distributions: Iterable[str]) -> Iterator[Path]:
 
 
 def _ours(folder: Path) -> Iterator[Path]:
-    """A copy of this checkout's packages, compiled once for all containers."""
+    """Copy this checkout's packages to `folder`, byte-compile them once and return the files."""
     for package in PACKAGES:
         shutil.copytree(
             ROOT / package, folder / package, ignore=shutil.ignore_patterns("__pycache__")
@@ -107,12 +107,12 @@ def _ours(folder: Path) -> Iterator[Path]:
 
 
 def _libraries(files: Iterable[Path]) -> set[Path]:
-    """What the loader takes from this machine for them."""
+    """Return the shared libraries that `files` link against."""
     linked = [str(path) for path in files if _is_linked(path)]
     found = subprocess.run(["ldd", *linked], capture_output=True, text=True, check=False).stdout
     paths = re.findall(r"(?:=> |^\t)(/\S+) \(0x", found, re.MULTILINE)
     if not paths:
-        raise LabError("ldd does not say which libraries Python needs: install libc-bin")
+        raise LabError("ldd did not list Python's shared libraries: install libc-bin")
     return {Path(path) for path in paths} - set(files)
 
 
@@ -122,7 +122,7 @@ def _is_linked(path: Path) -> bool:
 
 
 def _add(tar: tarfile.TarFile, path: Path, name: Path) -> None:
-    """The file itself, also where there is a link to it, for everybody to read."""
+    """Add a world-readable regular file, following links."""
     info = tar.gettarinfo(str(path.resolve()), str(name))
     info.uid = info.gid = 0
     info.mode = 0o755 if info.mode & 0o100 else 0o644
@@ -133,7 +133,7 @@ def _add(tar: tarfile.TarFile, path: Path, name: Path) -> None:
 
 
 def _add_rest(tar: tarfile.TarFile, python: Path) -> None:
-    """The environment of the programs, their user, and empty folders."""
+    """Add the virtual environment, the user database and the empty folders."""
     texts = {
         HOME / "pyvenv.cfg": f"home = {python.parent}\ninclude-system-site-packages = false\n",
         Path("/etc/passwd"): USERS,

@@ -1,6 +1,6 @@
-"""What `make compose-demo` shows: a lab of containers moves a VM, loses a network and a node.
+"""`make compose-demo`: a container lab migrates a VM, loses a network and loses a node.
 
-It is driven by the commands that drive every lab; only what is broken is broken by docker.
+The demo uses the ordinary hvlab commands; only the faults are injected with docker.
 """
 
 import asyncio
@@ -21,7 +21,7 @@ MEMORY = "256MiB"
 WORKLOAD = "hotspot:rate=4MB/s,set=8MiB"
 SLOW = "40MB/s"
 FIRST_PAGES = 4096
-"""So many are sent before the network goes: the migration is well under way."""
+"""Pages to send before the network is disconnected, so that the migration is well under way."""
 
 PATIENCE_S = 90.0
 
@@ -30,17 +30,19 @@ Note = Callable[[str], None]
 
 
 async def play(url: str, note: Note) -> None:
-    """All steps; LabError says what was not as it should be."""
+    """Run all steps. Raises LabError if one does not have the expected result."""
     api = Client(url, patience_s=10.0)
     began = time.monotonic()
 
     def seen(message: str) -> None:
         note(f"{time.monotonic() - began:5.1f} s  {message}")
 
-    if all(row["name"] != VM for row in await api.get("/vms")):  # an earlier run left it
+    if all(
+        row["name"] != VM for row in await api.get("/vms")
+    ):  # an earlier run may have created it
         await hvlab(url, "vm", "create", VM, "--memory", MEMORY, "--workload", WORKLOAD)
     row = await _online(api)
-    seen(f"VM {VM} runs on {row['node']}, with {MEMORY} of memory")
+    seen(f"VM {VM} is running on {row['node']} with {MEMORY} of memory")
     await _moved(api, url, seen)
     await _moved_while_a_network_goes(api, url, seen)
     await _failed_over(api, seen)
@@ -49,7 +51,7 @@ async def play(url: str, note: Note) -> None:
 
 
 async def hvlab(url: str, *words: str) -> Data:
-    """What a command answers to scripts."""
+    """Run an hvlab command and return its JSON output."""
     process = await asyncio.create_subprocess_exec(
         sys.executable,
         "-m",
@@ -66,19 +68,19 @@ async def hvlab(url: str, *words: str) -> Data:
             process.terminate()
     answer: Data = json.loads(out)
     if process.returncode:
-        raise LabError(f"hvlab {' '.join(words)} ended with {process.returncode}: {answer}")
+        raise LabError(f"hvlab {' '.join(words)} exited with status {process.returncode}: {answer}")
     return answer
 
 
 async def _online(api: Client, off: str = "", steps: int = 0) -> Data:
-    """The VM once its guest works, elsewhere than on `off`."""
+    """Wait until the guest is running on a node other than `exclude_node`; return the VM."""
 
     async def look() -> Data | None:
         row: Data = await api.get(f"/vms/{VM}")
         works = row["state"] == "Online" and row["node"] != off and row["steps"] > steps
         return row if works else None
 
-    return await until(f"{VM} did not get to work", look, PATIENCE_S)
+    return await until(f"{VM} did not start running", look, PATIENCE_S)
 
 
 async def _other(api: Client, node: str) -> str:
@@ -91,8 +93,8 @@ async def _moved(api: Client, url: str, seen: Note) -> None:
     if record["outcome"] != "completed" or record["verified"] is not True:
         raise LabError(f"the migration to {target} {record['outcome']}: {record['reason']}")
     seen(
-        f"it moved to {target} over the network {record['network']}: every byte the same, "
-        f"{record['blackout_s'] * 1000:.0f} ms of pause"
+        f"migrated to {target} over network {record['network']}: memory verified, blackout "
+        f"{record['blackout_s'] * 1000:.0f} ms"
     )
 
 
@@ -101,23 +103,27 @@ async def _moved_while_a_network_goes(api: Client, url: str, seen: Note) -> None
     target = await _other(api, source)
     moving = asyncio.create_task(hvlab(url, "migrate", VM, "--to", target, "--rate", SLOW))
     try:
-        lost = await until("no page travelled", lambda: _network_in_use(api, moving), PATIENCE_S)
+        lost = await until(
+            "the migration made no progress", lambda: _network_in_use(api, moving), PATIENCE_S
+        )
         address = await _address(api, source, lost)
         said(["docker", "network", "disconnect", network(lost), container(source)])
-        seen(f"{source} has lost the network {lost} in the middle of a migration to {target}")
+        seen(f"disconnected {source} from network {lost} during a migration to {target}")
         record = await moving
     finally:
         moving.cancel()
     said(["docker", "network", "connect", "--ip", address, network(lost), container(source)])
     over = [one["resumed_over"] for one in record["rounds"] if one["resumed_over"]]
     if record["outcome"] != "completed" or not over:
-        raise LabError(f"it did not go on over another network: {record['reason']}")
-    seen(f"it went on over {over[0]} and ended on {target}; {lost} is connected again")
+        raise LabError(f"the migration did not resume over another network: {record['reason']}")
+    seen(f"the migration resumed over {over[0]} and completed on {target}; reconnected {lost}")
 
 
 async def _network_in_use(api: Client, moving: "asyncio.Task[Data]") -> str | None:
     if moving.done():
-        raise LabError(f"the migration ended before its network did: {moving.result()['reason']}")
+        raise LabError(
+            f"the migration ended before its network was disconnected: {moving.result()['reason']}"
+        )
     (newest,) = await api.get("/attempts", vm=VM, limit=1)
     sent = (newest["live"] or {}).get("pages_sent", 0)
     return str(newest["network"]) if newest["outcome"] is None and sent >= FIRST_PAGES else None
@@ -131,30 +137,30 @@ async def _address(api: Client, node: str, network: str) -> str:
 async def _failed_over(api: Client, seen: Note) -> None:
     killed = (await _online(api))["node"]
     said(["docker", "kill", container(killed)])
-    seen(f"{killed} is killed, and the VM with it")
+    seen(f"killed {killed}, which was running the VM")
     row = await _online(api, off=killed)
-    seen(f"the VM runs again, on {row['node']}")
+    seen(f"the VM restarted on {row['node']}")
     said(["docker", "start", container(killed)])
 
     async def is_up() -> bool | None:
         rows = await api.get("/nodes")
         return True if all(row["state"] == "Up" for row in rows) else None
 
-    await until(f"{killed} did not come back", is_up, PATIENCE_S)
-    seen(f"{killed} is back in the cluster")
+    await until(f"{killed} did not rejoin", is_up, PATIENCE_S)
+    seen(f"{killed} rejoined the cluster")
 
 
 async def _led_by_another(api: Client, seen: Note) -> None:
-    """Several coordinators: the one that leads goes, and wishes are still heard."""
+    """Kill the leading coordinator and check that its successor accepts writes."""
     gone = str((await api.get("/status"))["leader"])
     said(["docker", "kill", container(gone)])
-    seen(f"coordinator {gone}, which led, is killed")
+    seen(f"killed the leading coordinator {gone}")
 
     async def leader() -> str | None:
         status = await api.get("/status")
         return str(status["leader"]) if status["leader"] not in (None, gone) else None
 
-    found = await until("no other coordinator led", leader, PATIENCE_S)
+    found = await until("no other coordinator became leader", leader, PATIENCE_S)
     await api.patch("/cluster/properties", {"SameSubnetThreshold": 5})
-    seen(f"{found} leads, and writes what operators want")
+    seen(f"{found} is the new leader and accepts writes")
     said(["docker", "start", container(gone)])

@@ -1,7 +1,7 @@
-"""The etcd of several coordinators, as containers on a network that only they are on.
+"""etcd containers for a lab with several coordinators, on a network that only they share.
 
-`python -m lab.containers.stores URL... -- coordinator ...` becomes a coordinator once its etcd is
-there: all containers start at the same time.
+All containers start at once, so `python -m lab.containers.stores URL... -- coordinator ...` waits
+until etcd is healthy and then execs the coordinator.
 """
 
 import asyncio
@@ -29,7 +29,7 @@ def _subnet(topology: Topology) -> IPv4Network:
 
 
 def members(topology: Topology) -> tuple[etcd.Member, ...]:
-    """None where the one coordinator keeps a file."""
+    """Return the etcd members; empty if the lab uses a file store."""
     if topology.store != "etcd":
         return ()
     hosts = [(name, _subnet(topology)[n]) for n, name in enumerate(ETCD_MEMBERS, start=2)]
@@ -39,7 +39,7 @@ def members(topology: Topology) -> tuple[etcd.Member, ...]:
 
 
 def address(topology: Topology, number: int) -> dict[str, str]:
-    """By which a coordinator is on that network, too."""
+    """Return coordinator `number`'s address on the etcd network, keyed by the network's name."""
     if topology.store != "etcd":
         return {}
     return {NETWORK: str(_subnet(topology)[2 + len(ETCD_MEMBERS) + number])}
@@ -69,7 +69,7 @@ def services(topology: Topology) -> Document:
 
 
 def waiting(urls: Sequence[str]) -> tuple[str, ...]:
-    """What stands before the words of a coordinator, for `main`."""
+    """Return the argv prefix that makes a coordinator wait for etcd."""
     return ("lab.containers.stores", *urls, "--") if urls else ()
 
 

@@ -1,7 +1,7 @@
-"""Gives a container's interfaces their rates, then becomes its program.
+"""Apply traffic shaping to a container's interfaces, then exec its program.
 
-`python -m lab.containers.wires ADDRESS=JSON ... -- agent --node ...` begins as root with NET_ADMIN;
-the program goes on without any right. Each end shapes only what it sends.
+`python -m lab.containers.wires ADDRESS=JSON ... -- agent --node ...` starts as root with NET_ADMIN
+and drops all privileges before the exec. Each interface shapes only outbound traffic.
 """
 
 import json
@@ -21,7 +21,7 @@ USER = "hvlab"
 
 
 def words(topology: Topology, host: str, network: str, address: str) -> tuple[str, ...]:
-    """What `shape_of` reads back; nothing where the wire is as fast as the machine."""
+    """Return the ADDRESS=JSON argument for a NIC, or nothing if it has no rate limit."""
     wire = nic(topology, host, network)
     if wire.rate is None:
         return ()
@@ -34,7 +34,7 @@ def words(topology: Topology, host: str, network: str, address: str) -> tuple[st
 
 
 def shape_of(word: str) -> tuple[str, Shape]:
-    """The address of an interface, and how it is to send."""
+    """Parse an ADDRESS=JSON argument into the interface's address and shape."""
     address, _, text = word.partition("=")
     data = json.loads(text)
     queues = {name: Queue.model_validate(queue) for name, queue in data["classes"].items()}

@@ -1,7 +1,7 @@
-"""What happens to each packet by chance: drawn from a seed, apart for each class and each chance.
+"""Seeded random outcomes for packets, with one generator per traffic class and effect.
 
-One number of each stream is used up by every packet, whatever is switched on. So which packets are
-lost does not depend on whether others are delayed, and a run can be played again.
+Every packet consumes one number from each generator of its class, whichever effects are enabled.
+Loss is therefore independent of the other settings, and runs are reproducible.
 """
 
 import random
@@ -12,23 +12,23 @@ from lab.links.queues import Packet
 from lab.topology.networks import TrafficClass
 
 SEGMENT_BYTES = 1448
-"""What a packet of a stream holds on a wire of the usual MTU."""
+"""The TCP payload of one segment at an MTU of 1500."""
 
 
 @dataclass(frozen=True, slots=True)
 class Fate:
-    """What will happen to one packet."""
+    """The random outcome for one packet."""
 
     is_lost: bool = False
     is_late: bool = False
     is_doubled: bool = False
     flipped_bit: int | None = None
     sway: float = 0.0
-    """Where in its jitter it lies, -1 to 1."""
+    """The packet's position in the jitter range, from -1 to 1."""
 
 
 class Chances:
-    """The streams of numbers of one direction of one wire."""
+    """The random number generators for one direction of a link."""
 
     def __init__(self, seed: str) -> None:
         self._seed = seed

@@ -1,4 +1,4 @@
-"""What a wire does to what is sent on it: rate, delay, loss and the rest; 0 is none."""
+"""Link impairments: rate limit, delay, loss and others. A value of 0 disables each."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, fields, replace
@@ -12,12 +12,12 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Impairment:
-    """One direction of a wire. Shares are of packets, from 0 to 1."""
+    """The impairments of one direction of a link. Probabilities are per packet, from 0 to 1."""
 
     rate_bytes_per_s: float = 0
     delay_s: float = 0.0
     jitter_s: float = 0.0
-    """Either way around the delay. It lets nothing overtake: `reorder` does."""
+    """The maximum deviation from the delay. Jitter does not reorder packets; `reorder` does."""
 
     loss: float = 0.0
     reorder: float = 0.0
@@ -25,22 +25,22 @@ class Impairment:
     corrupt: float = 0.0
     cut: bool = False
     limit_bytes: int = 0
-    """After so many it is silent, and says so to nobody."""
+    """After this many bytes the link silently stops delivering."""
 
     largest_bytes: int = 0
-    """Larger packets vanish, as in a path whose MTU nobody was told of."""
+    """Larger packets are dropped silently, as in an MTU black hole."""
 
     def __post_init__(self) -> None:
         for name in ("loss", "reorder", "duplicate", "corrupt"):
             if not 0 <= getattr(self, name) <= 1:
-                raise ValueError(f"{name} is {getattr(self, name)}: a share is 0 to 1.")
+                raise ValueError(f"{name} is {getattr(self, name)}: it must be between 0 and 1.")
         for name in ("rate_bytes_per_s", "delay_s", "limit_bytes", "largest_bytes"):
             if getattr(self, name) < 0:
                 raise ValueError(f"{name} is {getattr(self, name)}: it must be 0 or more.")
         if not 0 <= self.jitter_s <= self.delay_s:
             raise ValueError(
-                f"a jitter of {self.jitter_s:g} s lets packets arrive before they are sent: it is "
-                f"0 s to the delay, {self.delay_s:g} s."
+                f"a jitter of {self.jitter_s:g} s would let packets arrive before they are sent: "
+                f"it must be between 0 s and the delay, {self.delay_s:g} s."
             )
 
     @property
@@ -48,13 +48,15 @@ class Impairment:
         return self == CLEAN
 
     def before(self, other: "Impairment") -> "Impairment":
-        """Both, one behind the other: the lower limits, the sum of delays, every chance."""
+        """Return both impairments in series: the lower limits, summed delays, combined
+        probabilities.
+        """
         added = {name: round(getattr(self, name) + getattr(other, name), 9) for name in _ADDED}
         lower = {name: _lower(getattr(self, name), getattr(other, name)) for name in _LOWER}
         either = {
             name: 1 - (1 - getattr(self, name)) * (1 - getattr(other, name)) for name in _CHANCES
         }
-        # The product alone would make 0.30000000000000004 of 0.3.
+        # Round so that 0.3 does not become 0.30000000000000004.
         chances = {name: round(chance, 12) for name, chance in either.items()}
         both: dict[str, Any] = {**added, **lower, **chances, "cut": self.cut or other.cut}
         return replace(self, **both)
@@ -69,7 +71,7 @@ assert {*_ADDED, *_LOWER, *_CHANCES, "cut"} == {field.name for field in fields(I
 
 
 def _lower(here: float, there: float) -> float:
-    """The lower of two limits, of which 0 is none."""
+    """Return the lower of two limits, where 0 means unlimited."""
     return min(here, there) if here and there else here or there
 
 
@@ -78,7 +80,7 @@ def of_wire(wire: Wire) -> Impairment:
 
 
 def of_topology(topology: "Topology") -> Mapping[tuple[str, str], Impairment]:
-    """What each NIC (of a node, a coordinator or the san, on a network) does to what it sends."""
+    """Return the outbound impairment of each NIC, by (host, network)."""
     return {
         (host, network): of_wire(nic(topology, host, network))
         for network in topology.networks
@@ -87,7 +89,7 @@ def of_topology(topology: "Topology") -> Mapping[tuple[str, str], Impairment]:
 
 
 def path(topology: "Topology", network: str, sender: str, receiver: str) -> Impairment:
-    """All that happens between two NICs: the sender's, the WANs between, the receiver's rate."""
+    """Return the impairment between two hosts: sender's NIC, any WAN links, receiver's rate."""
     whole = of_wire(nic(topology, sender, network))
     sites = site_of(topology, sender), site_of(topology, receiver)
     if not same_site(topology, sender, receiver):
@@ -98,5 +100,5 @@ def path(topology: "Topology", network: str, sender: str, receiver: str) -> Impa
 
 
 def same_site(topology: "Topology", one: str, other: str) -> bool:
-    """Whether nothing but the network lies between two hosts."""
+    """Return whether no WAN link lies between two hosts."""
     return site_of(topology, one) is site_of(topology, other)

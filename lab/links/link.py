@@ -1,7 +1,7 @@
-"""One direction of a wire as a machine: fed with packets and the time, it says what arrives when.
+"""A state machine for one direction of a link: given packets and the time, it computes arrivals.
 
-No clock and no socket: `offer` what is sent, ask `due_s` when to look again, and `deliver` what has
-arrived until then. A wire of half duplex is one `Link` for both directions.
+It performs no I/O and reads no clock. Call `offer` to send, `due_s` for the next wake-up time, and
+`deliver` to collect arrivals. A half-duplex link uses one `Link` for both directions.
 """
 
 import heapq
@@ -17,13 +17,13 @@ from lab.links.queues import PLAIN, Packet, Queues, Share
 from lab.topology.networks import TrafficClass
 
 BACKLOG_BYTES = 1 << 20
-"""How many bytes of datagrams wait for a wire before the next one is dropped."""
+"""The queue size above which datagrams are dropped."""
 
 WINDOW_BYTES = 16 << 20
-"""How much of all streams is under way before their senders wait."""
+"""The stream bytes in flight, over all streams, above which senders must wait."""
 
 RESEND_S_MIN = 0.01
-"""What was lost of a stream comes a round trip later, and no sooner than this."""
+"""The minimum retransmission delay. Lost stream data otherwise arrives one round trip late."""
 
 LATE_S_MIN = 0.001
 NO_SHARES: Mapping[TrafficClass, Share] = MappingProxyType({})
@@ -31,7 +31,7 @@ NO_SHARES: Mapping[TrafficClass, Share] = MappingProxyType({})
 
 @dataclass(frozen=True, slots=True)
 class Delivery:
-    """`packet` arrives; `flipped_bit`: the bit of it that is not as it was sent."""
+    """The arrival of `packet`. `flipped_bit` is the index of its corrupted bit, if any."""
 
     at_s: float
     packet: Packet
@@ -41,7 +41,7 @@ class Delivery:
 
 @dataclass(slots=True)
 class Counters:
-    """What became of all packets of one class so far."""
+    """Cumulative packet counters of one traffic class."""
 
     offered: int = 0
     offered_bytes: int = 0
@@ -50,7 +50,7 @@ class Counters:
     lost: int = 0
     cut: int = 0
     dropped: int = 0
-    """For want of room before the wire."""
+    """Dropped because the queue was full."""
 
     too_large: int = 0
     beyond_limit: int = 0
@@ -61,7 +61,7 @@ class Counters:
 
 
 class Link:
-    """One direction of a wire, with all that it does to what is sent on it."""
+    """One direction of a link, with its queues and impairments."""
 
     def __init__(
         self,
@@ -87,11 +87,11 @@ class Link:
         self._stream_bytes = 0
         self._has_no_limit = self._is_unlimited()
 
-    # ---- what the wire is like
+    # ---- configuration
 
     @property
     def is_clean(self) -> bool:
-        """Whether nothing happens to anything now."""
+        """Whether the link currently has no impairment."""
         return self._wire.is_clean and not self._of_class
 
     def _is_unlimited(self) -> bool:
@@ -99,11 +99,11 @@ class Link:
         return not self._shares and not any(wire.rate_bytes_per_s for wire in wires)
 
     def under(self, kind: TrafficClass) -> Impairment:
-        """What happens to a class now."""
+        """Return the current impairment of a traffic class."""
         return self._of_class.get(kind, self._wire)
 
     def impair(self, impairment: Impairment, now: float, kind: TrafficClass | None = None) -> None:
-        """From now on the wire is like this; or for one class, whose rate is a ceiling then."""
+        """Set the impairment of the link, or of class `kind`, for which the rate is a ceiling."""
         self._advance(now, inclusive=False)
         if kind is None:
             self._wire = impairment
@@ -112,7 +112,7 @@ class Link:
         self._changed(now, tuple(TrafficClass) if kind is None else (kind,))
 
     def heal(self, now: float, kind: TrafficClass) -> None:
-        """From now on the class fares as the others do."""
+        """Remove a class's own impairment, so that the link's applies to it again."""
         self._advance(now, inclusive=False)
         self._of_class.pop(kind, None)
         self._changed(now, (kind,))
@@ -130,7 +130,7 @@ class Link:
         self._release(now)
 
     def _release(self, now: float) -> None:
-        """What stood still goes on, and before what its flow has sent since."""
+        """Release held stream packets, ahead of anything that their flows have sent since."""
         held, self._held = self._held, []
         flows = {_flow(delivery.packet) for delivery in held}
         behind = [one for one in self._flying if _flow(one[2].packet) in flows]
@@ -143,16 +143,16 @@ class Link:
             at_s = max(one.at_s, now + self.under(one.packet.kind).delay_s)
             self._fly(one.packet, one.flipped_bit, at_s)
 
-    # ---- what is sent
+    # ---- sending
 
     def room_bytes(self) -> int:
-        """How much more of streams may be offered; below 0 the window is overdrawn."""
+        """Return the free stream window in bytes; negative if it is exceeded."""
         return self._window_bytes - self._stream_bytes
 
     def offer(self, packet: Packet, now: float) -> None:
-        """`packet` is sent. Of those that are sent at one moment the first in rank goes first.
+        """Send `packet`. Packets offered at the same time leave in scheduling order.
 
-        Time does not go back from one call to the next.
+        `now` must not decrease between calls.
         """
         self._advance(now, inclusive=False)
         under, counters = self.under(packet.kind), self.counters[packet.kind]
@@ -163,13 +163,16 @@ class Link:
             self._stream_bytes += packet.size_bytes
         elif self._vanishes(packet, fate, under, counters):
             return
-        if self._has_no_limit and not self._queues:  # nothing ever waits before such a wire
+        if self._has_no_limit and not self._queues:  # an unlimited link never queues
             self._leave(packet, fate, now)
         else:
             self._queues.put(packet, now, fate)
 
     def _vanishes(self, packet: Packet, fate: Fate, under: Impairment, counters: Counters) -> bool:
-        """A datagram that gets no further. What is lost behind the wire has used it before."""
+        """Return whether a datagram is dropped before queueing, and count it if so.
+
+        Random loss is applied later, because a lost packet still uses bandwidth.
+        """
         if under.cut:
             counters.cut += 1
         elif under.largest_bytes and packet.size_bytes > under.largest_bytes:
@@ -188,17 +191,17 @@ class Link:
         self._passed[packet.kind] += packet.size_bytes
         return self._passed[packet.kind] > under.limit_bytes
 
-    # ---- what arrives
+    # ---- delivery
 
     def due_s(self) -> float | None:
-        """When something may happen next; None: never, as things are."""
+        """Return the time of the next event, or None if none is pending."""
         times = [self._flying[0][0]] if self._flying else []
         if self._queues:
             times.append(self._queues.ready_s(self._free_at_s) or 0.0)
         return min(times) if times else None
 
     def deliver(self, now: float) -> list[Delivery]:
-        """Everything that has arrived by `now` and was not yet told, in its order."""
+        """Return the undelivered packets that have arrived by `now`, in order."""
         self._advance(now, inclusive=True)
         arrived = []
         while self._flying and self._flying[0][0] <= now:
@@ -219,14 +222,14 @@ class Link:
         return arrived
 
     def forget(self, flow: Any) -> None:
-        """A stream is over: what it has under way goes nowhere."""
+        """Discard the held packets and the ordering state of a closed stream."""
         self._last_s.pop(flow, None)
         gone = [one for one in self._held if one.packet.flow == flow]
         self._held = [one for one in self._held if one.packet.flow != flow]
         self._stream_bytes -= sum(one.packet.size_bytes for one in gone)
 
     def _advance(self, now: float, *, inclusive: bool) -> None:
-        """Put on the wire what went on it until `now`."""
+        """Transmit the queued packets whose turn has come by `now`."""
         while self._queues:
             at_s = self._queues.ready_s(self._free_at_s)
             if at_s is None or at_s > now or (at_s == now and not inclusive):
@@ -237,7 +240,7 @@ class Link:
             self._leave(packet, fate, self._free_at_s)
 
     def _leave(self, packet: Packet, fate: Fate, at_s: float) -> None:
-        """The last bit of `packet` is on the wire."""
+        """Apply delay and random effects to a packet whose transmission ends at `at_s`."""
         under, counters = self.under(packet.kind), self.counters[packet.kind]
         arrives_s = at_s + under.delay_s + under.jitter_s * fate.sway
         if fate.is_lost and not packet.is_stream:
@@ -260,7 +263,7 @@ class Link:
     def _fly(
         self, packet: Packet, flipped_bit: int | None, at_s: float, is_copy: bool = False
     ) -> None:
-        """It overtakes nothing of its flow."""
+        """Schedule a delivery, no earlier than the previous one of the same flow."""
         flow = _flow(packet)
         at_s = self._last_s[flow] = max(at_s, self._last_s.get(flow, at_s))
         self._push(Delivery(at_s, packet, flipped_bit, is_copy))

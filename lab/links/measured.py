@@ -1,4 +1,4 @@
-"""What a wire was seen to do, beside what was set: within which bounds it is the same."""
+"""Compare a link's measured behaviour with its settings, within tolerances."""
 
 import math
 from collections.abc import Mapping
@@ -9,31 +9,32 @@ from lab.links.impairment import Impairment
 RATE_WITHIN = 0.05
 DELAY_WITHIN, DELAY_WITHIN_S = 0.05, 0.001
 DEVIATIONS = 3
-"""Of the binomial law: chance goes further once in 370 times."""
+"""Standard deviations of the binomial distribution; exceeded by chance once in 370 runs."""
 
 LATE_S = 0.001
 LATE_SHARE_MAX = 0.05
-"""If more of all timers were late by `LATE_S`, or more of the time went by with waiting for a
-processor, the machine had no time, and a figure that is off says nothing of the wire.
+"""The overload threshold, as a share of timers late by `LATE_S` or of time spent waiting for a CPU.
+
+Above it, a deviating measurement says nothing about the link.
 """
 
 
 @dataclass(frozen=True, slots=True)
 class Measured:
-    """Figures of one way; None: there was nothing to measure it by."""
+    """The measurements of one path. None means that a figure could not be measured."""
 
     sent: int
     heard: int
-    """Of the datagrams that were sent."""
+    """How many of the sent datagrams were received."""
 
     datagram_bytes: int
-    """Of each, with its headers."""
+    """The size of each datagram, including headers."""
 
     delay_s: float | None
     """The median."""
 
     rate_bytes_per_s: float | None
-    """Of whole frames, which is what a wire's rate counts."""
+    """Counts whole frames, as a link's rate does."""
 
     @property
     def loss(self) -> float:
@@ -41,7 +42,7 @@ class Measured:
 
 
 def as_set(was_set: Impairment, measured: Measured) -> dict[str, bool]:
-    """Of each figure that was set, or always holds, whether the wire keeps to it."""
+    """Return, for each applicable figure, whether the measurement matches the setting."""
     if was_set.cut:
         return {"cut": not measured.heard}
     found = {"loss": _is_loss(was_set.loss, measured)}
@@ -49,7 +50,7 @@ def as_set(was_set: Impairment, measured: Measured) -> dict[str, bool]:
         found["delay"] = _is_delay(was_set, measured.delay_s, measured.datagram_bytes)
     if was_set.rate_bytes_per_s and measured.rate_bytes_per_s is not None:
         off = measured.rate_bytes_per_s / was_set.rate_bytes_per_s - 1
-        # Who loses packets slows down by himself, and need not fill the wire.
+        # A sender backs off under loss and may not fill the link.
         found["rate"] = off <= RATE_WITHIN and (off >= -RATE_WITHIN or was_set.loss > 0)
     return found
 
@@ -62,7 +63,7 @@ def _is_loss(share: float, measured: Measured) -> bool:
 
 def _is_delay(was_set: Impairment, delay_s: float, datagram_bytes: int) -> bool:
     rate = was_set.rate_bytes_per_s
-    # Both ends of a wire have its rate, and a datagram takes its time at each of them.
+    # Both ends of a link are rate-limited, so the serialisation delay counts twice.
     own_s = 2 * datagram_bytes / rate if rate else 0.0
     allowed_s = max(DELAY_WITHIN_S, DELAY_WITHIN * was_set.delay_s) + was_set.jitter_s
     return abs(delay_s - own_s - was_set.delay_s) <= allowed_s
@@ -71,8 +72,9 @@ def _is_delay(was_set: Impairment, delay_s: float, datagram_bytes: int) -> bool:
 def hindered(
     timers: Mapping[str, tuple[int, int]], waited_s: Mapping[str, float], took_s: float
 ) -> tuple[str, ...]:
-    """Who had so little time that it may be why a figure is off: by name how many timers were late,
-    and of how many; how long each waited for a processor.
+    """Return the processes that were starved of CPU enough to distort a measurement.
+
+    `timers` maps each name to (late timers, all timers), and `waited_s` to its CPU wait time.
     """
     found = {who for who, (late, count) in timers.items() if late > LATE_SHARE_MAX * count}
     found |= {who for who, waits_s in waited_s.items() if waits_s > LATE_SHARE_MAX * took_s}

@@ -1,4 +1,6 @@
-"""Who goes next on a full wire: classes by priority or by weight, with guarantees and ceilings."""
+"""Schedule traffic classes on a busy link by priority and weight, with minimum and maximum
+rates.
+"""
 
 import collections
 from collections.abc import Mapping
@@ -8,26 +10,26 @@ from typing import Any
 from lab.topology.networks import Network, TrafficClass
 
 CREDIT_S = 0.02
-"""So much of its minimum a class may have left over, and use at once."""
+"""The unused guaranteed rate that a class may accumulate for a burst, in seconds."""
 
 
 @dataclass(frozen=True, slots=True)
 class Packet:
-    """What is sent: a datagram, or some bytes of a stream."""
+    """A datagram or a chunk of a stream."""
 
     payload: Any
     size_bytes: int
     kind: TrafficClass = TrafficClass.CLIENT
     flow: Any = None
-    """What keeps its order; None: all of its class."""
+    """Packets of one flow stay in order. None uses the traffic class as the flow."""
 
     is_stream: bool = False
-    """What is lost of a stream comes later, and it stands still where a datagram vanishes."""
+    """Stream data is retransmitted or held where a datagram would be dropped."""
 
 
 @dataclass(frozen=True, slots=True)
 class Share:
-    """How one class shares the wire. The highest priority goes first; 0 is no limit."""
+    """The scheduling parameters of a class. Higher priority goes first; a rate of 0 is no limit."""
 
     priority: int = 0
     weight: int = 1
@@ -39,7 +41,7 @@ PLAIN = Share()
 
 
 def shares_of(network: Network) -> dict[TrafficClass, Share]:
-    """The classes of a network as the topology has them."""
+    """Return the scheduling parameters of a topology network's classes."""
     return {
         TrafficClass(kind): Share(
             queue.priority or 0, queue.weight or 1, queue.minimum or 0, queue.maximum or 0
@@ -49,7 +51,7 @@ def shares_of(network: Network) -> dict[TrafficClass, Share]:
 
 
 class _Waiting:
-    """One class: its packets in order, and when it may send by its guarantee and its ceiling."""
+    """The FIFO of one class, with the times at which its guarantee and its ceiling let it send."""
 
     __slots__ = ("capped_until_s", "guaranteed_at_s", "order", "packets", "share", "tag")
 
@@ -67,18 +69,18 @@ class _Waiting:
         share = self.share
         if share.minimum_bytes_per_s:
             takes_s = size_bytes / share.minimum_bytes_per_s
-            # What it got beyond its guarantee is not held against it later.
+            # Bandwidth used beyond the guarantee is not charged against it later.
             due_s = max(self.guaranteed_at_s, now - CREDIT_S) + takes_s
             self.guaranteed_at_s = min(due_s, now + takes_s)
         if share.maximum_bytes_per_s:
             takes_s = size_bytes / share.maximum_bytes_per_s
-            # One packet of credit: it often has to wait until another class's packet is through.
+            # Allow one packet of credit, since a class often waits for another class's packet.
             self.capped_until_s = max(self.capped_until_s, now - takes_s) + takes_s
         self.tag += size_bytes / share.weight
 
 
 class Queues:
-    """What waits for one wire. Whoever is below its minimum goes before everybody else."""
+    """The queues of one link. A class below its minimum rate goes before all others."""
 
     def __init__(self, shares: Mapping[TrafficClass, Share]) -> None:
         self._waiting = {
@@ -86,7 +88,7 @@ class Queues:
             for order, kind in enumerate(TrafficClass)
         }
         self._clock = 0.0
-        """The tag of what was sent last: who has been idle has no claim to what went by."""
+        """Virtual time: the tag of the last packet sent. An idle class accumulates no credit."""
 
         self.waiting_bytes = 0
         self._packets = 0
@@ -95,11 +97,11 @@ class Queues:
         return self._packets > 0
 
     def share(self, kind: TrafficClass, share: Share) -> None:
-        """From now on this class shares so."""
+        """Set the scheduling parameters of a class."""
         self._waiting[kind].share = share
 
     def put(self, packet: Packet, now: float, fate: Any = None) -> None:
-        """`fate` is handed out again with the packet."""
+        """Queue a packet. `take` returns `outcome` along with it."""
         waiting = self._waiting[packet.kind]
         if not waiting.packets:
             waiting.tag = max(waiting.tag, self._clock)
@@ -108,12 +110,12 @@ class Queues:
         self._packets += 1
 
     def ready_s(self, now: float) -> float | None:
-        """When the next packet may be taken, not before `now`; None if none waits."""
+        """Return the earliest time from `now` at which a packet can be taken, or None if empty."""
         times = [one.ready_s() for one in self._waiting.values() if one.packets]
         return max(now, min(times)) if times else None
 
     def take(self, now: float) -> tuple[Packet, Any]:
-        """The packet that goes now; `ready_s` has said that there is one."""
+        """Dequeue the next packet. One must be ready according to `ready_s`."""
         free = [one for one in self._waiting.values() if one.packets and one.ready_s() <= now]
         owed = [one for one in free if one.share.minimum_bytes_per_s and one.guaranteed_at_s <= now]
         if owed:

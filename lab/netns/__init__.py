@@ -1,5 +1,6 @@
-"""The fabric `netns`: a network namespace for each program of a lab, joined by a switch of its own.
+"""The `netns` fabric: one network namespace per program, joined by a switch namespace.
 
-`plan`, `shaping` and `cuts` say what there is to be and need no rights; `making`, `filtering` and
-`entering` carry it out through netlink; `records` keeps what was made, so that it is found again.
+Start with `fabric`. `plan`, `shaping`, `cuts` and `wiring` compute the desired state and need no
+privileges. `provision`, `nftables` and `namespaces` apply it through netlink. `records` stores what
+was created, for later clean-up.
 """

@@ -1,7 +1,7 @@
-"""What is cut or lossy on a lab's wires, and the rules of the switch that make it so.
+"""Link faults (cuts) and the packet filter rules that implement them.
 
-A cut is on one host's wire: what it sends, what is sent to it, or both; to everybody or to one
-peer; everything, one class of traffic, or one port.
+A cut applies to one host's link: outbound, inbound or both; for all peers or one; for all traffic,
+one traffic class or one port.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -14,33 +14,33 @@ from lab.topology.networks import TrafficClass
 
 Way = Literal["both", "out", "in"]
 PortOf = Callable[[str, str], str]
-"""The switch's port of a host on a network."""
+"""Maps (host, network) to the name of the switch port."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Cut:
-    """What does not pass; `way` is seen from `host`."""
+    """A fault that drops or slows traffic. `way` is the direction as seen from `host`."""
 
     host: str
     network: str
     peer: str = ""
     way: Way = "both"
     kind: str = ""
-    """A class of traffic; empty: all of them."""
+    """A traffic class; empty for all."""
 
     port: int = 0
-    """At either end of a connection; 0: every port."""
+    """Source or destination port; 0 for all."""
 
     share: float = 1.0
-    """How much of it does not pass: a loss is a cut now and then."""
+    """The fraction of packets to drop; below 1 for packet loss."""
 
     rate_bytes_per_s: int = 0
     delay_s: float = 0.0
-    """Where one of these is set all of it passes, but slower, or later."""
+    """If a rate or a delay is set, traffic is throttled or delayed instead of dropped."""
 
     @property
     def slows(self) -> str:
-        """What of the wire is slowed; empty: what does not pass is named."""
+        """The kind of slowdown: "rate", "delay", or empty if the cut drops packets."""
         return "rate" if self.rate_bytes_per_s else "delay" if self.delay_s else ""
 
     @classmethod
@@ -48,7 +48,7 @@ class Cut:
         return cls(**words)
 
     def covers(self, other: "Cut") -> bool:
-        """Whether healing this one heals `other`: what this one leaves open fits everything."""
+        """Return whether healing this cut also heals `other`. Unset fields match anything."""
         return (
             (self.host, self.network) == (other.host, other.network)
             and self.peer in ("", other.peer)
@@ -60,9 +60,7 @@ class Cut:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rule:
-    """A packet that fits every word that is not empty is dropped, or a share of such packets; or it
-    gets a mark.
-    """
+    """A filter rule that drops or marks a share of the packets that match all its set fields."""
 
     comes_from: str = ""
     goes_to: str = ""
@@ -71,11 +69,11 @@ class Rule:
     target_port: int = 0
     share: float = 1.0
     mark: int = 0
-    """By which the relay knows it, since it takes the detour there; 0: it is dropped."""
+    """The mark that diverts the packet to the relay and identifies its path; 0 to drop it."""
 
 
 def with_cut(cuts: Iterable[Cut], cut: Cut) -> tuple[Cut, ...]:
-    """All cuts and this one, which takes the place of those of its sort that it covers."""
+    """Return `cuts` plus `cut`, which replaces those of the same kind that it covers."""
     return (*(one for one in cuts if one.slows != cut.slows or not cut.covers(one)), cut)
 
 
@@ -84,7 +82,7 @@ def healed(cuts: Iterable[Cut], heal: Cut) -> tuple[Cut, ...]:
 
 
 def rules(cuts: Iterable[Cut], ports: Ports, port_of: PortOf) -> tuple[Rule, ...]:
-    """Of all these cuts; the more certain ones first."""
+    """Return the rules for `cuts`, highest drop probability first."""
     in_order = sorted(cuts, key=lambda cut: -cut.share)
     return tuple(rule for cut in in_order for rule in _rules(cut, ports, port_of))
 
@@ -109,7 +107,7 @@ def _rules(cut: Cut, ports: Ports, port_of: PortOf) -> Iterator[Rule]:
 
 
 def _endpoints(cut: Cut, ports: Ports) -> tuple[tuple[int, int], ...]:
-    """Transports and ports; (0, 0) is everything."""
+    """Return the (transport, port) pairs that a cut matches; (0, 0) matches everything."""
     if cut.kind:
         transport, port = ports_of(TrafficClass(cut.kind), ports)
         return ((transport, port),) if cut.port in (0, port) else ((transport, cut.port),)

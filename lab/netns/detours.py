@@ -1,7 +1,7 @@
-"""Which ways of a lab take a detour through its relay, and by which mark its frames are told.
+"""Decide which paths are diverted through the relay, and the marks that identify their frames.
 
-The kernel shapes, cuts and loses by itself. The relay does what not every kernel can, delay above
-all, and what slows two hosts alone. Where it has nothing to do, frames stay in the kernel.
+The kernel handles rate limits, cuts and loss. The relay adds what not every kernel supports, mainly
+delay, and rate limits between two specific hosts. All other frames stay in the kernel.
 """
 
 from collections.abc import Iterable, Mapping
@@ -19,13 +19,13 @@ from lab.topology.topology import Topology
 from protocol.units import exact_bit_rate
 
 KERNELS = {"rate": None, "loss": None}
-"""Words of a NIC that the relay need not know."""
+"""Overrides that clear the NIC settings that the kernel implements."""
 
 SENDER_SHIFT = 16
 
 
 def left_over(topology: Topology) -> Topology:
-    """The same lab with what the kernel does to its wires taken out."""
+    """Return the topology without the link settings that the kernel implements."""
     networks = {
         name: network.model_copy(update={**KERNELS, "classes": {}})
         for name, network in topology.networks.items()
@@ -42,18 +42,18 @@ def left_over(topology: Topology) -> Topology:
 
 
 def is_relayed(cut: Cut) -> bool:
-    """Whether it is for the relay. The rate of a whole NIC is the kernel's."""
+    """Return whether the relay implements `cut`. The kernel limits the rate of a whole NIC."""
     return cut.slows == "delay" or (cut.slows == "rate" and bool(cut.peer))
 
 
 def faults(cuts: Iterable[Cut], ports: Ports) -> list[Fault]:
-    """What these do to the ways between hosts, whoever does it."""
+    """Convert cuts to per-path faults, whether the kernel or the relay implements them."""
     known = doors(ports)
     return [fault for cut in cuts for fault in faults_of(cut, known)]
 
 
 def doors(ports: Ports) -> list[Door]:
-    """By which ports a class is told where nobody listens in between."""
+    """Return address-less listeners that only map ports to traffic classes."""
     told = {kind: ports_of(kind, ports) for kind in TrafficClass}
     nowhere = {"network": "", "host": "", "address": "", "behind": ""}
     return [
@@ -63,14 +63,14 @@ def doors(ports: Ports) -> list[Door]:
 
 
 def detours(topology: Topology, cuts: Iterable[Cut], ports: Ports) -> tuple[Way, ...]:
-    """The ways on which the relay has something to do."""
+    """Return the paths that must go through the relay."""
     wires = Wires(left_over(topology))
     wires.hurt(faults(filter(is_relayed, cuts), ports), 0.0)
     return tuple(way for way in wires.ways() if not all(link.is_clean for link in wires.links(way)))
 
 
 def mark(topology: Topology, way: Way) -> int:
-    """From which port of the switch to which: 32 bits, and never 0."""
+    """Return a path's non-zero 32-bit mark, made of its source and destination port indexes."""
     start, end = (
         port_index(port_of(topology, host, way.network)) for host in (way.sender, way.receiver)
     )
@@ -78,7 +78,7 @@ def mark(topology: Topology, way: Way) -> int:
 
 
 def rules(topology: Topology, ways: Iterable[Way]) -> tuple[Rule, ...]:
-    """What the switch has to do for these."""
+    """Return the switch rules that mark the frames on these paths."""
     return tuple(
         Rule(
             comes_from=port_of(topology, way.sender, way.network),
@@ -90,7 +90,7 @@ def rules(topology: Topology, ways: Iterable[Way]) -> tuple[Rule, ...]:
 
 
 def remarks(topology: Topology) -> tuple[str, ...]:
-    """Where the topology asks for more than the relay can carry, a sentence each."""
+    """Return a warning for each network that is faster than the relay can forward."""
     found = []
     ways = detours(topology, (), USUAL_PORTS)
     for network in dict.fromkeys(way.network for way in ways):
@@ -100,7 +100,7 @@ def remarks(topology: Topology) -> tuple[str, ...]:
         fastest = max(rate or 0 for rate in (*rates, *wans))
         if fastest > RATE_BYTES_PER_S_MAX:
             found.append(
-                f"{network}: {exact_bit_rate(fastest)} is more than the fabric netns can carry "
-                f"where packets are delayed, about {exact_bit_rate(RATE_BYTES_PER_S_MAX)}"
+                f"{network}: {exact_bit_rate(fastest)} exceeds what the netns fabric can forward "
+                f"with delay, about {exact_bit_rate(RATE_BYTES_PER_S_MAX)}"
             )
     return tuple(found)

@@ -1,4 +1,4 @@
-"""Makes the detour to the relay in the switch of a lab, from within: two interfaces and a rule."""
+"""Divert marked frames to the relay with a veth pair and a rule. Runs in the switch namespace."""
 
 import errno
 
@@ -11,9 +11,7 @@ from lab.netns.entering import apart
 
 
 def pair(one: str, other: str, mtu: int) -> None:
-    """Two interfaces: what goes into one comes out of the other. Those that a relay has left which
-    was never ready go.
-    """
+    """Create a veth pair, replacing one left by a relay that failed to start."""
 
     def make() -> None:
         with IPRoute() as kernel:
@@ -28,7 +26,7 @@ def pair(one: str, other: str, mtu: int) -> None:
 
 
 def divert(ports: tuple[str, ...], towards: str) -> None:
-    """From now on what has a mark leaves by the interface `towards`, not by these ports."""
+    """Redirect marked frames that leave through `ports` to the interface `towards`."""
 
     def make() -> None:
         with IPRoute() as kernel:
@@ -41,6 +39,6 @@ def divert(ports: tuple[str, ...], towards: str) -> None:
         if exc.code not in (errno.EOPNOTSUPP, errno.ENOENT):
             raise
         raise LabError(
-            "this kernel takes no frames out of their way: delays on the fabric netns need Linux "
-            "5.16 with NETFILTER_EGRESS; use --fabric loopback"
+            "this kernel cannot redirect frames: delays on the netns fabric need Linux 5.16 with "
+            "NETFILTER_EGRESS; use --fabric loopback"
         ) from exc

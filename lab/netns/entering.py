@@ -1,7 +1,7 @@
-"""Into a network namespace and out again: only a thread of its own goes, and nobody comes back.
+"""Create, enter and list network namespaces.
 
-A namespace belongs to a thread and is inherited by what that thread starts. So work is done, and
-programs are started, by a thread that lives no longer than that.
+A namespace is a property of a thread and is inherited by what the thread starts. Work in another
+namespace therefore runs in a short-lived thread that never has to switch back.
 """
 
 import contextlib
@@ -16,15 +16,15 @@ from typing import TypeVar
 Result = TypeVar("Result")
 
 FOLDER = Path("/run/netns")
-"""Where namespaces have names, for everybody on this machine."""
+"""The machine-wide folder of named namespaces."""
 
 CLONE_NEWNET = 0x40000000
 NEEDED = {"CAP_NET_ADMIN": 12, "CAP_SYS_ADMIN": 21}
-"""Rights of this fabric, and their bits."""
+"""The capabilities that this fabric needs, with their bit numbers."""
 
 
 def inside(namespace: str, work: Callable[[], Result]) -> Result:
-    """What `work` returns, done in the namespace of that name; "" is the one that we are in."""
+    """Run `work` in the named namespace ("" for the current one) and return its result."""
 
     def enter_and_work() -> Result:
         enter(namespace)
@@ -34,7 +34,7 @@ def inside(namespace: str, work: Callable[[], Result]) -> Result:
 
 
 def enter(namespace: str) -> None:
-    """This thread, for good."""
+    """Move the calling thread into the namespace permanently."""
     if namespace:
         from pyroute2 import netns
 
@@ -42,7 +42,7 @@ def enter(namespace: str) -> None:
 
 
 def created(namespace: str, work: Callable[[], Result]) -> Result:
-    """As `inside`, in a new namespace; OSError if there is one of that name."""
+    """Create a namespace and run `work` in it. Raises OSError if the name is taken."""
 
     def create_and_work() -> Result:
         from pyroute2 import netns
@@ -57,39 +57,39 @@ def created(namespace: str, work: Callable[[], Result]) -> Result:
 
 
 def removed(namespace: str) -> None:
-    """The name goes now, the namespace with the last of its processes."""
+    """Remove a namespace's name. The namespace itself lasts until its last process exits."""
     from pyroute2 import netns
 
     netns.remove(namespace)
 
 
 def present() -> frozenset[str]:
-    """The names of all namespaces of this machine."""
+    """Return the names of all named namespaces on this machine."""
     return frozenset(path.name for path in FOLDER.iterdir()) if FOLDER.is_dir() else frozenset()
 
 
 def identity(namespace: str) -> tuple[int, int]:
-    """By which the kernel tells namespaces apart, whatever they are called."""
+    """Return the (device, inode) pair that identifies a namespace regardless of its name."""
     seen = (FOLDER / namespace).stat()
     return seen.st_dev, seen.st_ino
 
 
 def processes_in(namespaces: frozenset[tuple[int, int]]) -> Iterator[int]:
-    """Who lives in one of these."""
+    """Yield the pids of the processes in these namespaces."""
     for path in Path("/proc").glob("[0-9]*/ns/net"):
-        with contextlib.suppress(OSError):  # it has just ended, or is nothing that we may look at
+        with contextlib.suppress(OSError):  # it has just exited, or access is denied
             seen = path.stat()
             if (seen.st_dev, seen.st_ino) in namespaces:
                 yield int(path.parts[2])
 
 
 def missing_rights() -> list[str]:
-    """Which of the rights that it takes to make namespaces we do not have."""
+    """Return the required capabilities that this process lacks."""
     return missing(Path("/proc/self/status").read_text(encoding="ascii"))
 
 
 def missing(status: str) -> list[str]:
-    """The same, of a process that the kernel tells this of."""
+    """Return the required capabilities that are absent from a /proc/PID/status text."""
     held = next(line for line in status.splitlines() if line.startswith("CapEff:"))
     rights = int(held.split()[1], 16)
     return [name for name, bit in NEEDED.items() if not rights >> bit & 1]
@@ -97,7 +97,7 @@ def missing(status: str) -> list[str]:
 
 @contextlib.contextmanager
 def one_at_a_time() -> Iterator[None]:
-    """Among all who start such labs on this machine, whatever their homes."""
+    """Hold a machine-wide lock that serialises the creation of netns labs across all homes."""
     FOLDER.mkdir(mode=0o755, exist_ok=True)
     folder = os.open(FOLDER, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
@@ -108,7 +108,7 @@ def one_at_a_time() -> Iterator[None]:
 
 
 def apart(work: Callable[[], Result]) -> Result:
-    """Done by a thread of its own, which also has no event loop."""
+    """Run `work` in a new thread, which has no event loop, and return its result."""
     done: list[Result] = []
     failed: list[BaseException] = []
 
@@ -122,7 +122,7 @@ def apart(work: Callable[[], Result]) -> Result:
     thread.start()
     try:
         thread.join()
-    finally:  # after a Ctrl-C, too: whoever clears away then has to find all that was made
+    finally:  # wait even after Ctrl-C, so that clean-up finds everything that was created
         thread.join()
     if failed:
         raise failed[0]

@@ -1,4 +1,4 @@
-"""The fabric `netns`: chooses names and addresses that are free, and has plans carried out."""
+"""The `netns` fabric: picks free names and addresses, then creates or removes a lab's networks."""
 
 import contextlib
 import ipaddress
@@ -30,24 +30,28 @@ from lab.netns.plan import Plan, layout_of, plan, refusal
 from lab.netns.wiring import wiring
 from lab.process.procfs import boot_id
 from lab.topology.topology import Topology
+from protocol.units import plural
 
 if TYPE_CHECKING:
     from types import ModuleType
 
 FIRST_OCTET, LAST_OCTET = 16, 250
 NOT_OURS = frozenset({169, 170})
-"""Of 169.254.0.0/16: where machines of several clouds find out who they are."""
+"""Third octets of 169.254.0.0/16 that clouds use for their metadata services."""
 
 
 @dataclass(frozen=True, slots=True)
 class Netns:
-    """Gives every program of a lab a namespace, with the addresses of the topology's subnets."""
+    """A fabric that gives each program a namespace with addresses in the topology's subnets."""
 
     ports: Ports = USUAL_PORTS
     name: str = "netns"
 
     def remarks(self, topology: Topology) -> tuple[str, ...]:
-        """What is slower than it was meant; what it cannot do is refused."""
+        """Return warnings about rates that cannot be reached.
+
+        Unsupported settings are errors instead.
+        """
         return remarks(topology)
 
     def take(self, topology: Topology, home: Home) -> Layout:
@@ -55,8 +59,8 @@ class Netns:
             raise TopologyError(refused)
         if missing := missing_rights():
             raise LabError(
-                f"the fabric netns needs {' and '.join(missing)}, which root has: "
-                "start it as root, or with --rootless, or use --fabric loopback, which needs none"
+                f"the netns fabric needs {' and '.join(missing)}: run as root, pass --rootless, "
+                "or use --fabric loopback, which needs no privileges"
             )
         records.folder(home).mkdir(mode=0o700, parents=True, exist_ok=True)
         with home.guarded(), one_at_a_time():
@@ -80,8 +84,8 @@ class Netns:
                 self._give_back(home, topology.name)
                 if isinstance(exc, OSError) or "netlink" in type(exc).__module__:
                     raise LabError(
-                        f"the kernel refused a network of {topology.name!r} ({exc}): "
-                        "nothing of it is left; --fabric loopback does without"
+                        f"the kernel refused to create a network of {topology.name!r} ({exc}): "
+                        "all changes were rolled back; try --fabric loopback"
                     ) from exc
                 raise
         layout = layout_of(topology, wanted, self.ports)
@@ -100,7 +104,7 @@ class Netns:
             self._give_back(home, lab)
 
     def clear(self, home: Home) -> tuple[str, ...]:
-        """Leftovers of this home; what other homes have is named by nobody and left alone."""
+        """Remove this home's leftover namespaces. Those of other homes are left alone."""
         cleared: list[str] = []
         if not records.folder(home).is_dir():
             return ()
@@ -109,7 +113,9 @@ class Netns:
                 if not _in_use(home, made.lab):
                     count = len(present().intersection(made.namespaces))
                     _remove(home, made)
-                    cleared.append(f"{made.lab}: removed {count} network namespaces that were left")
+                    cleared.append(
+                        f"{made.lab}: removed {plural(count, 'leftover network namespace')}"
+                    )
         return tuple(cleared)
 
     def _give_back(self, home: Home, lab: str) -> None:
@@ -119,7 +125,9 @@ class Netns:
 
 
 def _making() -> "ModuleType":
-    """What speaks netlink takes longer to load than most commands do."""
+    """Import `provision` lazily: the netlink library takes longer to load than most commands
+    run.
+    """
     from lab.netns import making
 
     return making
@@ -145,7 +153,9 @@ def _in_use(home: Home, lab: str) -> bool:
 
 
 def _remove(home: Home, made: records.Made) -> None:
-    """All of it, with programs of the lab that no record knows: whoever started them was killed."""
+    """Remove a lab's networks and kill any of its programs that a killed launcher left
+    unrecorded.
+    """
     if made.boot_id == boot_id():
         spaces = present().intersection(made.namespaces)
         _end_strays(home, made.lab, sorted(spaces))
@@ -155,8 +165,8 @@ def _remove(home: Home, made: records.Made) -> None:
         )
         if foreign:
             raise LabError(
-                f"{', '.join(foreign)} has a name of lab {made.lab!r} and another owner: "
-                "remove it by hand, then say hvlab down --all"
+                f"cannot remove {', '.join(foreign)}: named like lab {made.lab!r} but marked with "
+                "another owner; clean up by hand, then run hvlab down --all"
             )
     records.forget(home, made)
 
@@ -171,7 +181,7 @@ def _end_strays(home: Home, lab: str, namespaces: Sequence[str]) -> None:
 
 
 def _free(seed: str) -> tuple[str, str]:
-    """A tag that no namespace and no interface has, and a subnet that nobody here has a way to."""
+    """Return a tag that no namespace or interface uses, and a subnet that has no route yet."""
     spaces = present()
     links, routes = apart(lambda: _making().taken_here())
     for tag in tags(seed):
@@ -179,13 +189,13 @@ def _free(seed: str) -> tuple[str, str]:
         if names.outside not in links and not any(map(names.owns, spaces)):
             break
     taken = [ipaddress.IPv4Network(route) for route in routes]
-    # A way to all link-local addresses is no way to this one: the longer prefix goes first.
+    # A route for all of 169.254/16 is no conflict, since the longest prefix wins.
     near = [one for one in taken if one.prefixlen > 16]
     for operators in _subnets(seed):
         subnet = ipaddress.IPv4Network(f"{operators}.0/24")
         if not any(subnet.overlaps(one) for one in near):
             return tag, operators
-    raise LabError("no subnet of 169.254/16 is free: end a lab with hvlab down")
+    raise LabError("no free subnet in 169.254/16: stop a lab with hvlab down")
 
 
 def _subnets(seed: str) -> Iterator[str]:

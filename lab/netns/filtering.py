@@ -1,4 +1,4 @@
-"""Puts rules into the switch of a lab, by netlink: all of them at once, seen before it returns."""
+"""Install nftables rules in a lab's switch, atomically and synchronously, through netlink."""
 
 import contextlib
 import struct
@@ -26,11 +26,11 @@ from lab.netns.entering import inside
 
 TABLE, CHAIN = "hvlab", "wires"
 DETOUR = "hvlab-detour"
-"""The table of what leaves by the switch's ports."""
+"""The table of egress rules on the switch ports."""
 
 ACCEPT, DROP = 1, 0
 BEGIN, COMMIT = 0x10, 0x11
-"""Messages around what is done in one step or not at all."""
+"""The message types that delimit an atomic batch."""
 
 META_MARK, META_INPUT_NAME, META_OUTPUT_NAME, META_TRANSPORT, META_RANDOM = 3, 6, 7, 16, 24
 TRANSPORT_HEADER = 2
@@ -39,12 +39,12 @@ REGISTER = 1
 NAME_BYTES = 16
 HOOK_EGRESS = 1
 
-# pyroute2 0.9 names a type for a word of `fwd` that it does not have; we do not use that word.
+# pyroute2 0.9 declares a `fwd` attribute with a type that it lacks. We do not use that attribute.
 nft_contains_expr.nft_expr.nft_fwd.u32 = nft_contains_expr.nft_expr.uint32
 
 
 def prepare(switch: str) -> None:
-    """An empty chain for all that the bridges of that namespace forward."""
+    """Create the chain that filters everything the namespace's bridges forward."""
 
     def add() -> None:
         with _nftables() as nftables:
@@ -57,7 +57,7 @@ def prepare(switch: str) -> None:
 
 
 def replace(switch: str, rules: tuple[Rule, ...]) -> int:
-    """From now on these rules hold and no others; how many the kernel shows."""
+    """Replace all rules atomically and return how many the kernel then reports."""
 
     def swap() -> int:
         place = [("NFTA_RULE_TABLE", TABLE), ("NFTA_RULE_CHAIN", CHAIN)]
@@ -72,8 +72,9 @@ def replace(switch: str, rules: tuple[Rule, ...]) -> int:
 
 
 def divert(ports: Sequence[str], towards: int) -> None:
-    """From now on what leaves by one of these ports and has a mark leaves by the interface
-    `towards` instead, and nothing as it was said before. For the namespace that we are in.
+    """Redirect marked frames that leave through `ports` to the interface with index `towards`.
+
+    Replaces any earlier redirection. Applies to the current namespace.
     """
     place = [("NFTA_RULE_TABLE", DETOUR), ("NFTA_RULE_CHAIN", CHAIN)]
     devices = [("NFTA_DEVICE_NAME", port) for port in ports]
@@ -97,7 +98,7 @@ def divert(ports: Sequence[str], towards: int) -> None:
     family, flags = NFPROTO_NETDEV, NLM_F_ACK | NLM_F_CREATE
     made = _message(family, nft_chain_msg, NFT_MSG_NEWCHAIN, flags, chain)
     with NFTables(nfgen_family=family) as nftables:
-        with contextlib.suppress(NetlinkError):  # usually there is none
+        with contextlib.suppress(NetlinkError):  # the table usually does not exist
             nftables.table("del", name=DETOUR)
         nftables.table("add", name=DETOUR)
         _commit(nftables, made, _added(family, place, words))
@@ -108,7 +109,7 @@ def _nftables() -> Any:
 
 
 def _commit(nftables: Any, *messages: Any) -> None:
-    """All of them in one step, or NetlinkError and none."""
+    """Send the messages as one atomic batch. On NetlinkError none of them was applied."""
     core = nftables.asyncore
 
     async def send() -> None:
@@ -144,7 +145,7 @@ def _edge(kind: int) -> Any:
 
 
 def _expressions(rule: Rule) -> list[Any]:
-    """The words of a rule: each loads something into a register and goes on if it fits."""
+    """Return a rule's nftables expressions: a load and a compare per field, then the action."""
     words: list[Any] = []
     for key, name in ((META_INPUT_NAME, rule.comes_from), (META_OUTPUT_NAME, rule.goes_to)):
         if name:
@@ -156,7 +157,7 @@ def _expressions(rule: Rule) -> list[Any]:
             load = {"dreg": REGISTER, "base": TRANSPORT_HEADER, "offset": offset, "len": 2}
             words += [genex("payload", load), _compare(EQUAL, struct.pack(">H", port))]
     if rule.share < 1.0:
-        # Compared byte by byte, but a random number is random in any order of its bytes.
+        # The comparison is bytewise, but byte order does not matter for a random number.
         words += _meta(META_RANDOM, LESS, struct.pack(">I", int(rule.share * 2**32)))
     if rule.mark:
         return [*words, _loaded(rule.mark), genex("meta", {"key": META_MARK, "sreg": REGISTER})]
@@ -164,7 +165,7 @@ def _expressions(rule: Rule) -> list[Any]:
 
 
 def _loaded(value: int) -> Any:
-    """A number as the machine has it goes into the register."""
+    """Return an expression that loads `value` into the register in host byte order."""
     data = {"attrs": [("NFTA_DATA_VALUE", struct.pack("=I", value))]}
     return genex("immediate", {"dreg": REGISTER, "data": data})
 

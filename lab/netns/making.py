@@ -1,4 +1,4 @@
-"""Makes what a plan says, by netlink, and takes it away again. It decides nothing."""
+"""Create and remove the namespaces and interfaces of a `Plan` through netlink."""
 
 import contextlib
 import errno
@@ -17,17 +17,17 @@ from lab.netns.plan import Nic, Plan
 from lab.netns.shaping import ETHERTYPE_ARP, OTHER_MINOR, PACKET_MAX, ROOT_MINOR, Match, Shape
 
 LOOPBACK = 1
-"""The index of the loopback interface of every namespace."""
+"""The loopback interface's index in every namespace."""
 
 ROOT = 0x10000
-"""The handle of htb, 1:, whose classes are 1:MINOR."""
+"""The HTB qdisc's handle, 1:. Its classes are 1:MINOR."""
 
 QUEUE_HANDLE = 0x1000
 NO_IPV6 = ("all", "default")
 
 
 def make(plan: Plan) -> None:
-    """All of it. What was made before something fails stays, for `unmake`."""
+    """Create everything in `plan`. After a failure, call `destroy` to remove the partial result."""
     here = os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
     try:
         for namespace in (plan.switch, *plan.namespaces):
@@ -42,7 +42,7 @@ def make(plan: Plan) -> None:
 
 
 def _begin(mark: str) -> None:
-    """The first thing in a new namespace; nobody's IPv6 shall talk on the wires by itself."""
+    """Set up a new namespace. IPv6 is disabled so that it sends no unsolicited traffic."""
     for which in NO_IPV6:
         with contextlib.suppress(FileNotFoundError):
             path = Path(f"/proc/sys/net/ipv6/conf/{which}/disable_ipv6")
@@ -68,7 +68,7 @@ def _switch(plan: Plan, outside: int) -> None:
 
 
 def _wire(kernel: Any, nic: Nic, outside: int) -> None:
-    """Both ends, each where it belongs from its first moment on."""
+    """Create a NIC's veth pair with each end directly in its final namespace."""
     with contextlib.ExitStack() as stack:
         there = stack.enter_context(_open(nic.namespace)) if nic.namespace else outside
         peer = {"ifname": nic.name, "net_ns_fd": there}
@@ -98,10 +98,10 @@ def _host(nics: list[Nic], mark: str) -> None:
 
 
 def reshape(name: str, shape: Shape | None) -> None:
-    """Of the namespace that we are in, while it is in use: what waits there is lost."""
+    """Replace the shaping of a live interface in the current namespace. Queued packets are lost."""
     with IPRoute() as kernel:
         index = _index(kernel, name)
-        with contextlib.suppress(NetlinkError):  # it had no shape
+        with contextlib.suppress(NetlinkError):  # it had no qdisc
             kernel.tc("del", index=index, root=True)
         if shape is None:
             _set(kernel, index, gso_max_size=PACKET_MAX)
@@ -154,7 +154,7 @@ def shape_interface(kernel: Any, index: int, shape: Shape) -> None:
 
 
 def _keys(match: Match) -> list[list[str]]:
-    """Words of 32 bits of the packet, each as value/mask+offset: IP's protocol, then the ports."""
+    """Return the u32 filter keys, as value/mask+offset: the IP protocol, then either port."""
     if not match.transport:
         return [["0x0/0x0+0"]]
     transport = f"0x{match.transport << 16:08x}/0x00ff0000+8"
@@ -167,7 +167,7 @@ def _keys(match: Match) -> list[list[str]]:
 def _index(kernel: Any, name: str) -> int:
     found = kernel.link_lookup(ifname=name)
     if not found:
-        raise NetlinkError(errno.ENODEV, f"there is no interface {name}")
+        raise NetlinkError(errno.ENODEV, f"no such interface: {name}")
     return int(found[0])
 
 
@@ -176,7 +176,7 @@ def _set(kernel: Any, index: int, **words: Any) -> None:
 
 
 def unmake(namespaces: tuple[str, ...], outside: str, mark: str) -> list[str]:
-    """Remove what of these is there and bears `mark`; what was left alone, for it does not."""
+    """Remove the namespaces and the host interface; return those skipped for a foreign mark."""
     foreign = []
     with contextlib.suppress(IndexError):
         if not inside("", lambda: _remove_link(outside, mark)):
@@ -190,7 +190,7 @@ def unmake(namespaces: tuple[str, ...], outside: str, mark: str) -> list[str]:
 
 
 def _remove_link(name: str, mark: str) -> bool:
-    """Whether nothing of that name is there that is ours. With it goes its other end."""
+    """Remove a veth pair if it exists. Return False, and keep it, if it has a foreign mark."""
     with IPRoute() as kernel:
         for link in kernel.get_links():
             if link.get_attr("IFLA_IFNAME") == name:
@@ -201,7 +201,10 @@ def _remove_link(name: str, mark: str) -> bool:
 
 
 def is_ours(namespace: str, mark: str) -> bool:
-    """One that was left before it was marked is ours as well: nobody else knows its name."""
+    """Return whether the namespace has `mark` or no mark.
+
+    An unmarked one is left over from an interrupted creation, since no one else knows its name.
+    """
 
     def alias() -> str:
         with IPRoute() as kernel:
@@ -211,13 +214,13 @@ def is_ours(namespace: str, mark: str) -> bool:
     try:
         return inside(namespace, alias) in ("", mark)
     except OSError as exc:
-        if exc.errno == errno.EINVAL:  # a name that no namespace was given to
+        if exc.errno == errno.EINVAL:  # the name was never bound to a namespace
             return True
         raise
 
 
 def taken_here() -> tuple[frozenset[str], tuple[str, ...]]:
-    """The interfaces of the namespace that we are in, and the subnets that it has routes to."""
+    """Return the current namespace's interface names and routed subnets."""
 
     def look() -> tuple[frozenset[str], tuple[str, ...]]:
         with IPRoute() as kernel:

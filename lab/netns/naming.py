@@ -1,13 +1,15 @@
-"""How namespaces and interfaces of a lab are called, so that nothing of it can be taken for other
-people's: a tag of the lab's own is in every name that the machine sees.
+"""Names of a lab's namespaces and interfaces.
+
+Every name that is visible on the host contains the lab's tag, to avoid collisions.
 
 ```text
 hvlab-3f2a-node1     namespace of a program
 hvlab-3f2a.switch    namespace of the switch: a bridge for each network, a port for each NIC
-hvl-3f2a             the one interface outside: from here the lab's APIs are reached
+hvl-3f2a             the only interface on the host, through which the lab's APIs are reached
 p.2.1                port of the 2nd host (nodes, coordinators, san) on the 1st network
 ```
-A name in a topology has no dot, so no network can be called as a port or as the operators' wire.
+
+Topology names contain no dot, so a network cannot collide with a port or the operator network.
 """
 
 import zlib
@@ -16,13 +18,13 @@ from dataclasses import dataclass
 
 PREFIX = "hvlab-"
 OPERATORS = "lab.operators"
-"""The wire from outside to the coordinators: it belongs to no network of the topology."""
+"""The network from the host to the coordinators. It is not part of the topology."""
 
 OPERATORS_NUMBER = 0
 TAGS = 0x10000
 FIRST_INDEX, INDEXES_OF_HOST = 1000, 100
 NOT_FOR_NETWORKS = frozenset({"lo", "all", "default"})
-"""What the kernel means by these is something else."""
+"""Interface names that the kernel reserves."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +42,7 @@ class Names:
 
     @property
     def outside(self) -> str:
-        """The interface that the lab puts into the namespace of whoever starts it."""
+        """The lab's interface in the namespace of the process that starts it."""
         return f"hvl-{self.tag}"
 
     def owns(self, namespace: str) -> bool:
@@ -48,30 +50,34 @@ class Names:
 
 
 def port(host_number: int, network_number: int) -> str:
-    """The switch's end of a NIC; `numbers_of` reads it back."""
+    """Return the name of a NIC's switch port. `parse_port` is the inverse."""
     return f"p.{host_number}.{network_number}"
 
 
 def port_index(port_name: str) -> int:
-    """What the kernel shall number a port. It is told at once of a change only where both ends of a
-    wire have different numbers, else up to a second later.
+    """Return the interface index to request for a port.
+
+    The kernel reports a link state change immediately only if the two ends of a veth pair have
+    different indexes. Otherwise it takes up to a second.
     """
     host, network = numbers_of(port_name)
     return FIRST_INDEX + host * INDEXES_OF_HOST + network
 
 
 def numbers_of(port_name: str) -> tuple[int, int]:
-    """The host's number and the network's."""
+    """Return the host number and the network number in a port name."""
     _, host, network = port_name.split(".")
     return int(host), int(network)
 
 
 def nic_name(network: str) -> str:
-    """A NIC is called as its network: topologies keep that to 15 characters."""
+    """Return a NIC's interface name, after its network. Topologies limit those to 15 characters."""
     return f"{network}.nic" if network in NOT_FOR_NETWORKS else network
 
 
 def tags(seed: str) -> Iterator[str]:
-    """All tags, beginning where `seed` says, so that labs of two homes rarely meet."""
+    """Yield all tags, starting at a hash of `seed` so that labs of different homes rarely
+    collide.
+    """
     start = zlib.crc32(seed.encode())
     return (f"{(start + offset) % TAGS:04x}" for offset in range(TAGS))

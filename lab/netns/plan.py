@@ -1,6 +1,6 @@
-"""What a topology needs of the kernel, as values: namespaces, bridges, wires, addresses.
+"""The kernel objects that a topology needs: namespaces, bridges, veth pairs and addresses.
 
-Nothing is made or tested here, so no rights are needed to look at a plan.
+Planning has no side effects and needs no privileges.
 """
 
 from collections.abc import Iterator, Sequence
@@ -21,28 +21,28 @@ OPERATORS_PREFIX = 24
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Nic:
-    """A wire: from an interface in a host's namespace to a port of a bridge in the switch."""
+    """A veth pair from a host's namespace to a bridge port in the switch."""
 
     host: str
     network: str
     namespace: str
     name: str
     address: str
-    """With the length of its prefix."""
+    """In CIDR notation."""
 
     mtu: int
     port: str
     bridge: str
     shape: Shape | None = None
-    """Of both ends; None: as fast as the machine."""
+    """Applies to both ends; None for no rate limit."""
 
     loss: float = 0.0
-    """The share of what the host sends that gets lost."""
+    """The fraction of the host's outbound packets to drop."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Bridge:
-    """A network, in the switch."""
+    """The bridge of one network, in the switch namespace."""
 
     name: str
     mtu: int
@@ -50,44 +50,44 @@ class Bridge:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Plan:
-    """All that is to be made for one lab, in the order in which it is made."""
+    """Everything to create for one lab, in creation order."""
 
     switch: str
     mark: str
-    """The alias that every interface of the lab has."""
+    """The alias set on each of the lab's interfaces to show ownership."""
 
     namespaces: tuple[str, ...]
-    """Of the hosts; the switch has one more."""
+    """The hosts' namespaces, without the switch's."""
 
     bridges: tuple[Bridge, ...]
     nics: tuple[Nic, ...]
     outside: Nic
-    """The end of the operators' wire that is in nobody's namespace."""
+    """The operator network's interface in the launcher's namespace."""
 
 
 def hosts(topology: Topology) -> tuple[str, ...]:
-    """Everybody with a namespace. The order gives the numbers of ports."""
+    """Return the hosts that get a namespace. Their order determines the port numbers."""
     san = () if topology.san is None else (SAN,)
     return (*topology.nodes, *topology.all_coordinators, *san)
 
 
 def refusal(topology: Topology) -> str | None:
-    """Why this fabric cannot be what the topology asks for; None if it can."""
+    """Return why this fabric cannot implement the topology, or None if it can."""
     for name, network in topology.networks.items():
         if network.duplex == "half":
-            return _cannot(f"network {name!r}", "let both directions share a rate")
+            return _cannot(f"network {name!r}", "half duplex")
         for host in hosts_on(topology, name):
             wire = nic(topology, host, name)
             whose = f"the NIC of {host!r} on {name!r}"
             if wire.rate is not None and wire.rate > RATE_MAX:
-                return _cannot(whose, f"shape to more than {exact_bit_rate(RATE_MAX)}")
+                return _cannot(whose, f"rates above {exact_bit_rate(RATE_MAX)}")
     return None
 
 
 def _cannot(who: str, what: str) -> str:
     return (
-        f"{who} asks for what the fabric netns cannot do: it does not {what}; "
-        "use --fabric loopback, or leave it out"
+        f"{who}: the netns fabric does not support {what}; use --fabric loopback, or remove the "
+        "setting"
     )
 
 
@@ -96,7 +96,7 @@ def port_of(topology: Topology, host: str, network: str) -> str:
 
 
 def plan(topology: Topology, names: Names, mark: str, operators: str, ports: Ports) -> Plan:
-    """`operators` are the first three bytes of the addresses of the operators' wire."""
+    """Return the lab's plan. `operators` is the first three octets of the operator subnet."""
     everybody = hosts(topology)
     return Plan(
         switch=names.switch,
@@ -167,7 +167,7 @@ def _to_coordinators(topology: Topology, names: Names, operators: str) -> Iterat
 
 
 def layout_of(topology: Topology, made: Plan, ports: Ports) -> Layout:
-    """Who is reached where, for those who start the programs."""
+    """Return the addresses and namespaces that the launcher needs."""
     given: dict[str, dict[str, str]] = {host: {} for host in hosts(topology)}
     for one in made.nics:
         given[one.host][one.network] = one.address.partition("/")[0]

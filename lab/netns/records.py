@@ -1,8 +1,8 @@
-"""What the fabric `netns` has made, kept in the lab's home: nothing else is ever removed.
+"""Records of what the `netns` fabric has created. Clean-up removes only what is recorded.
 
 ```text
-HOME/netns/TAG.json          written before the first thing is made, removed after the last is gone
-HOME/labs/NAME/cuts.json     what is cut on the wires of a running lab
+HOME/netns/TAG.json          written before anything is created, removed after everything is gone
+HOME/labs/NAME/cuts.json     the active link faults of a running lab
 ```
 """
 
@@ -23,13 +23,13 @@ MARK_DIGITS = 12
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Made:
-    """What one lab may have of the kernel, whether it has come to be or not."""
+    """The kernel objects reserved for one lab, whether or not they have been created yet."""
 
     lab: str
     tag: str
     boot_id: str
     operators: str
-    """The first three bytes of the addresses of the operators' wire."""
+    """The first three octets of the operator subnet."""
 
     namespaces: tuple[str, ...]
 
@@ -39,7 +39,7 @@ class Made:
 
 
 def mark(home: Home, lab: str, tag: str) -> str:
-    """The alias of every interface of the lab: of which home and lab it is."""
+    """Return the interface alias that identifies the lab and its home."""
     where = hashlib.sha256(str(home.root).encode()).hexdigest()[:MARK_DIGITS]
     return f"hvlab:{tag}:{lab}:{where}"
 
@@ -57,9 +57,7 @@ def forget(home: Home, made: Made) -> None:
 
 
 def recorded(home: Home) -> Iterator[Made]:
-    """All that labs of this home have made. A file that cannot be read names nothing that could be
-    removed; it is left alone.
-    """
+    """Yield the allocations of this home's labs. Unreadable files are skipped and left in place."""
     for path in sorted(folder(home).glob("*.json")):
         with contextlib.suppress(OSError, ValueError, TypeError, KeyError):
             data = json.loads(path.read_text(encoding="utf-8"))

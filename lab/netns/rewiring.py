@@ -1,4 +1,4 @@
-"""Brings the wires of a running lab from what holds on them to what shall hold, or leaves them."""
+"""Change the link faults of a running lab, with rollback on failure."""
 
 import asyncio
 import contextlib
@@ -20,13 +20,14 @@ from lab.process.spawn import kill, ready, spawn
 from lab.relay.asking import ask_relay
 from lab.relay.faults import dump
 from lab.topology.topology import load_topology
+from protocol.units import plural
 
 
 def rewire(record: LabRecord, before: tuple[Cut, ...], after: tuple[Cut, ...]) -> None:
-    """From these faults to those; LabError, or Inconclusive, with what held before."""
+    """Replace the faults `before` with `after`. Rolls back on LabError or Inconclusive."""
     made = records.of_lab(Home.of(record), record.name)
     if made is None:
-        raise LabError(f"lab {record.name!r} has no networks any more: end it with hvlab down")
+        raise LabError(f"lab {record.name!r} no longer has its networks: stop it with hvlab down")
     topology = load_topology(record.topology_path)
     made_of = plan(topology, made.names, "", made.operators, USUAL_PORTS)
     old, new = (wiring(topology, made_of, cuts, USUAL_PORTS) for cuts in (before, after))
@@ -36,7 +37,7 @@ def rewire(record: LabRecord, before: tuple[Cut, ...], after: tuple[Cut, ...]) -
     try:
         _change(record, made_of.switch, old, new)
     except BaseException:
-        with contextlib.suppress(Exception):  # what is wrong was said already
+        with contextlib.suppress(Exception):  # report the original error
             _change(record, made_of.switch, new, old)
         raise
 
@@ -49,11 +50,14 @@ def _change(record: LabRecord, switch: str, old: Wiring, new: Wiring) -> None:
             inside(end.namespace, partial(making.reshape, end.interface, shape))
     shown = filtering.replace(switch, new.rules)
     if shown != len(new.rules):
-        raise Inconclusive(f"{len(new.rules)} rules were set, but the kernel shows {shown}")
+        raise Inconclusive(f"set {plural(len(new.rules), 'rule')}, but the kernel reports {shown}")
 
 
 def _with_relay(record: LabRecord, switch: str, new: Wiring) -> LabRecord:
-    """The lab with a relay in its switch, through which nothing goes yet."""
+    """Start a relay in the switch namespace and return the updated record.
+
+    No traffic uses it yet.
+    """
     argv, log = relay_argv(PROGRAMS.relay, record), record.log_path(RELAY)
     started = spawn(RELAY, argv, log, namespace=switch)
     relay = relay_record(started, argv, (way.network for way in new.detours), switch)

@@ -1,8 +1,8 @@
-"""Networks without root: a user namespace in which one has every right over what one makes there.
+"""Run the `netns` fabric without root, inside a user namespace.
 
-It holds a mount namespace, whose /run is its own, and a network namespace, which stands for the
-machine: the lab's one outer interface ends there. All of them live as long as a program of the lab.
-Later commands go in after them, which only a process without threads may do.
+The user namespace owns a mount namespace with a private /run, and a network namespace that stands
+in for the host and holds the lab's external interface. They last as long as any of the lab's
+programs. Later commands join them, which only a single-threaded process can do.
 """
 
 import ctypes
@@ -17,17 +17,17 @@ from lab.process.procfs import runs
 CLONE_NEWNS, CLONE_NEWUSER = 0x00020000, 0x10000000
 MS_REC, MS_PRIVATE = 0x4000, 0x40000
 OUTSIDE = FOLDER / "outside"
-"""The network namespace that stands for the machine."""
+"""The network namespace that stands in for the host."""
 
 
 def begin() -> None:
-    """From here on this process is root in a user namespace of its own."""
+    """Make this process root in a new user namespace."""
     user, group = os.geteuid(), os.getegid()
     libc = ctypes.CDLL(None, use_errno=True)
     if libc.unshare(CLONE_NEWUSER | CLONE_NEWNS | CLONE_NEWNET):
         raise LabError(
-            f"this kernel gives nobody a user namespace ({os.strerror(ctypes.get_errno())}): "
-            "start the lab as root without --rootless, or use --fabric loopback"
+            f"cannot create a user namespace ({os.strerror(ctypes.get_errno())}): start the lab "
+            "as root without --rootless, or use --fabric loopback"
         )
     _say("setgroups", "deny")
     _say("uid_map", f"0 {user} 1")
@@ -41,7 +41,7 @@ def begin() -> None:
 
 
 def join(record: LabRecord) -> None:
-    """Go where this lab's networks are, if it was started without root and still runs."""
+    """Join the lab's namespaces if it is rootless and still running."""
     living = next((process.pid for process in record.processes if runs(process)), None)
     if living is None or _same(living):
         return
@@ -51,7 +51,7 @@ def join(record: LabRecord) -> None:
 
 
 def is_apart(record: LabRecord) -> bool:
-    """Whether it runs in a user namespace that this process is not in."""
+    """Return whether the lab runs in a different user namespace than this process."""
     return any(runs(process) and not _same(process.pid) for process in record.processes)
 
 
@@ -61,7 +61,7 @@ def _same(pid: int) -> bool:
             Path(f"/proc/{pid}/ns/user").stat(), Path("/proc/self/ns/user").stat()
         )
     except OSError:
-        return True  # it is somebody else's, or gone: there is nothing to go into
+        return True  # it has exited or belongs to another user: nothing to join
 
 
 def _enter(path: Path, kind: int, record: LabRecord) -> None:
@@ -69,8 +69,9 @@ def _enter(path: Path, kind: int, record: LabRecord) -> None:
     try:
         if ctypes.CDLL(None, use_errno=True).setns(file, kind):
             raise LabError(
-                f"cannot go into the networks of lab {record.name!r} "
-                f"({os.strerror(ctypes.get_errno())}): ask as who started it"
+                f"cannot enter the namespaces of lab {record.name!r} "
+                f"({os.strerror(ctypes.get_errno())}): run the command as the user who started "
+                "the lab"
             )
     finally:
         os.close(file)
@@ -81,8 +82,8 @@ def _say(file: str, words: str) -> None:
         Path(f"/proc/self/{file}").write_text(words, encoding="ascii")
     except OSError as exc:
         raise LabError(
-            f"cannot be root in a user namespace ({file}: {exc.strerror}): "
-            "start the lab as root without --rootless, or use --fabric loopback"
+            f"cannot become root in a user namespace ({file}: {exc.strerror}): start the lab as "
+            "root without --rootless, or use --fabric loopback"
         ) from exc
 
 

@@ -1,7 +1,7 @@
-"""What a topology's rates and classes mean in words of the kernel's htb.
+"""Translate a topology's rates and traffic classes into HTB parameters.
 
-Each end of a wire shapes what it sends: the NIC what leaves its host, the switch's port what goes
-to it. A class is told by its ports, at either end of a connection.
+Each end of a link shapes what it sends: the NIC the host's outbound traffic, the switch port its
+inbound traffic. Packets are classified by source or destination port.
 """
 
 from collections.abc import Mapping
@@ -13,40 +13,40 @@ from lab.topology.networks import PRIORITY_MAX, Queue, TrafficClass
 TCP, UDP = 6, 17
 ETHERTYPE_IP, ETHERTYPE_ARP = 0x0800, 0x0806
 RATE_MAX = 34 * 10**9 // 8
-"""Bytes a second: what the kernel's interface for htb has room for."""
+"""Bytes per second: the highest rate that fits HTB's netlink interface."""
 
 BURST_S_MAX = 250
-"""Nor has it room for a burst that takes longer at its rate."""
+"""The longest burst, in seconds at its rate, that fits that interface."""
 
 RATE_MIN = 250
-"""Bytes a second, at which a burst of the longest packets still fits."""
+"""Bytes per second: the lowest rate at which a burst of the largest packets still fits."""
 
 PACKET_MAX = 65536
-"""Of one packet as it travels between interfaces that split nothing."""
+"""The largest unsegmented (GSO) packet, in bytes."""
 
 ROOT_MINOR, FIRST_MINOR, OTHER_MINOR = 0x1, 0x10, 0x7F
 PACKET_S = 0.0005
-"""No packet shall hold the wire much longer: behind a long one, a heartbeat waits."""
+"""Target transmission time of one packet, so that heartbeats do not wait behind long ones."""
 
 BURST_S = 0.001
-"""What may go at once after a pause, as time of the wire: timers are not more punctual."""
+"""The burst allowed after an idle period, as transmission time. Timers are no more precise."""
 
 QUEUE_S = 0.05
 QUEUE_LEAST = 128
 QUEUE_MOST = 1000
 LEFT_OVER = 1000
-"""A class without a minimum is promised this part of the wire, since htb cannot promise nothing."""
+"""A class without a minimum gets the link rate divided by this, since HTB needs a non-zero rate."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ShapedClass:
-    """A leaf of htb; what it is promised and may reach in bytes a second."""
+    """An HTB leaf class, with its guaranteed rate and its ceiling in bytes per second."""
 
     minor: int
     promised: int
     most: int
     prio: int
-    """0 goes first."""
+    """0 is the highest priority."""
 
     quantum: int
     burst: int
@@ -55,9 +55,7 @@ class ShapedClass:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Match:
-    """Packets that belong to the class `minor`: by transport and a port at either end, or all of an
-    ethertype.
-    """
+    """A filter for class `minor`: by transport and either port, or by ethertype alone."""
 
     minor: int
     ethertype: int = ETHERTYPE_IP
@@ -67,24 +65,24 @@ class Match:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Shape:
-    """All of one sending end of a wire."""
+    """The shaping configuration of one sending interface."""
 
     rate: int
     burst: int
     packet_bytes: int
-    """The largest packet that may come to it unsplit."""
+    """The largest unsegmented packet that the interface accepts."""
 
     classes: tuple[ShapedClass, ...]
     matches: tuple[Match, ...]
 
     @property
     def other(self) -> int:
-        """The class of what nothing matches."""
+        """The class of unmatched packets."""
         return self.classes[-1].minor
 
 
 def ports_of(kind: TrafficClass, ports: Ports) -> tuple[int, int]:
-    """Transport and port by which traffic of a class is told."""
+    """Return the transport and port that identify a traffic class."""
     return {
         TrafficClass.HEARTBEAT: (UDP, ports.heartbeat),
         TrafficClass.STORAGE: (TCP, ports.iscsi),
@@ -96,7 +94,7 @@ def ports_of(kind: TrafficClass, ports: Ports) -> tuple[int, int]:
 
 
 def shape(rate: int, queues: Mapping[str, Queue], mtu: int, ports: Ports) -> Shape:
-    """How an end with `rate` bytes a second sends; without `queues` all goes in its order."""
+    """Return the shape for `rate` bytes per second. Without `queues` there is a single FIFO."""
     packet = max(2 * mtu + 512, min(PACKET_MAX, int(rate * PACKET_S)))
     burst = max(2 * packet, int(rate * BURST_S))
     classes, matches = [], []
@@ -107,7 +105,7 @@ def shape(rate: int, queues: Mapping[str, Queue], mtu: int, ports: Ports) -> Sha
         matches.append(Match(minor=minor, transport=transport, port=port))
     classes.append(_leaf(OTHER_MINOR, Queue(), rate, packet, burst))
     first = min(classes, key=lambda leaf: (leaf.prio, -leaf.promised))
-    # Who asks for an address must not wait behind those that have one.
+    # ARP must not wait behind other traffic.
     matches.append(Match(minor=first.minor, ethertype=ETHERTYPE_ARP))
     return Shape(
         rate=rate,
@@ -126,7 +124,7 @@ def _leaf(minor: int, queue: Queue, rate: int, packet: int, burst: int) -> Shape
         promised=min(most, max(least, queue.minimum or rate // LEFT_OVER)),
         most=most,
         prio=PRIORITY_MAX - (queue.priority or 0),
-        # In a turn at least one packet goes, so a share below one would not be kept.
+        # HTB sends at least one packet per turn, so a smaller quantum would distort the weights.
         quantum=(queue.weight or 1) * PACKET_MAX,
         burst=burst,
         queue_packets=max(QUEUE_LEAST, min(QUEUE_MOST, int(rate * QUEUE_S / packet))),

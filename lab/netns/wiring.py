@@ -1,4 +1,4 @@
-"""What the wires of a lab are like under its faults, in words of the kernel and of the relay."""
+"""Compute the kernel and relay configuration for a lab's links under a set of faults."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
@@ -16,7 +16,7 @@ from lab.topology.topology import Topology
 
 @dataclass(frozen=True, slots=True)
 class End:
-    """One sending end of a wire: an interface in a namespace."""
+    """The sending end of a link: an interface in a namespace."""
 
     namespace: str
     interface: str
@@ -24,19 +24,19 @@ class End:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Wiring:
-    """All that holds at one time."""
+    """The complete link configuration at one point in time."""
 
     rules: tuple[Rule, ...]
-    """Of the switch, in their order."""
+    """The switch's filter rules, in order."""
 
     shapes: Mapping[End, Shape | None]
-    """Of every end; None: as fast as the machine."""
+    """The shape of each end; None for no rate limit."""
 
     detours: tuple[Way, ...]
-    """Ways whose frames go through the relay."""
+    """The paths whose frames go through the relay."""
 
     faults: tuple[Fault, ...]
-    """What is the relay's to do beside what the topology says."""
+    """The faults that the relay applies in addition to the topology's settings."""
 
 
 def wiring(topology: Topology, made: Plan, cuts: Iterable[Cut], ports: Ports) -> Wiring:
@@ -55,7 +55,7 @@ def wiring(topology: Topology, made: Plan, cuts: Iterable[Cut], ports: Ports) ->
 
 
 def losses(made: Plan) -> tuple[Cut, ...]:
-    """What the topology itself says is lost, as cuts of what each host sends."""
+    """Return the topology's own packet loss as outbound cuts."""
     return tuple(
         Cut(host=nic.host, network=nic.network, way="out", share=nic.loss)
         for nic in made.nics
@@ -79,7 +79,7 @@ def _shapes(
 
 
 def _slowed(topology: Topology, nic: Nic, cuts: list[Cut], ports: Ports) -> Shape:
-    """A wire with lower limits: of all that it carries, or of a class."""
+    """Return a NIC's shape with the cuts' rate limits applied to the whole link or to classes."""
     rate = nic.shape.rate if nic.shape else RATE_MAX
     queues = dict(topology.networks[nic.network].classes)
     for cut in cuts:

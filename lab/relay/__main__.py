@@ -1,4 +1,4 @@
-"""The wires of a lab: `python -m lab.relay --topology FILE --doors FILE --socket PATH`."""
+"""The relay's entry point: `python -m lab.relay --topology FILE --doors FILE --socket PATH`."""
 
 import argparse
 import json
@@ -16,15 +16,20 @@ from lab.topology.topology import load_topology
 def options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="python -m lab.relay",
-        description="Carry what the programs of a lab send each other, as its topology says.",
+        description="Forward traffic between a lab's programs with the link settings of its "
+        "topology.",
         epilog="example: python -m lab.relay --topology topology.yaml --doors relay.json "
         "--socket relay.sock",
     )
-    parser.add_argument("--topology", required=True, type=Path, help="what the wires are like")
+    parser.add_argument(
+        "--topology", required=True, type=Path, help="topology file with the link settings"
+    )
     between = parser.add_mutually_exclusive_group(required=True)
-    between.add_argument("--doors", type=Path, help="JSON: where it listens, for whom")
     between.add_argument(
-        "--switch", action="store_true", help="it is in the switch of a lab of the fabric netns"
+        "--doors", type=Path, help="JSON file of addresses to listen on and forward to"
+    )
+    between.add_argument(
+        "--switch", action="store_true", help="run in the switch namespace of a netns lab"
     )
     parser.add_argument(
         "--vms",
@@ -33,8 +38,8 @@ def options() -> argparse.Namespace:
         metavar="JSON",
         help='VMs of a network: {"subnet": ..., "address": ..., "behind": ..., "port": ...}',
     )
-    parser.add_argument("--socket", required=True, type=Path, help="where it is told what to do")
-    parser.add_argument("--ready-fd", type=int, help="where to say that it is ready")
+    parser.add_argument("--socket", required=True, type=Path, help="path of the control socket")
+    parser.add_argument("--ready-fd", type=int, help="file descriptor for the ready notification")
     return parser.parse_args()
 
 
@@ -42,7 +47,7 @@ def main() -> int:
     chosen = options()
     os.umask(0o077)
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))  # a connection takes six descriptors
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))  # each connection uses six descriptors
     try:
         doors = None
         if not chosen.switch:

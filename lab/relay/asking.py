@@ -1,4 +1,4 @@
-"""Asks the relay of a running lab: one line there, one line back."""
+"""A blocking client for the relay's control socket: one JSON line per request and reply."""
 
 import json
 import socket
@@ -13,7 +13,10 @@ ANSWER_WITHIN_S = 5.0
 
 
 def ask_relay(record: LabRecord, request: dict[str, Any]) -> dict[str, Any]:
-    """Its answer; LabError if it refuses or does not run, Inconclusive if it is silent."""
+    """Send a request and return the reply.
+
+    Raises LabError if the relay rejects it or is not running, and Inconclusive on timeout.
+    """
     try:
         with socket.socket(socket.AF_UNIX) as sock:
             sock.settimeout(ANSWER_WITHIN_S)
@@ -23,15 +26,15 @@ def ask_relay(record: LabRecord, request: dict[str, Any]) -> dict[str, Any]:
             with sock.makefile("rb") as lines:
                 line = lines.readline()
     except TimeoutError:
-        raise Inconclusive(f"the relay did not answer within {ANSWER_WITHIN_S:g} s") from None
+        raise Inconclusive(f"the relay did not reply within {ANSWER_WITHIN_S:g} s") from None
     except OSError as exc:
         raise LabError(
-            f"the relay of lab {record.name!r} does not listen ({exc.strerror or exc}): "
-            "see hvlab logs relay, then start the lab again"
+            f"cannot reach the relay of lab {record.name!r} ({exc.strerror or exc}): see hvlab "
+            "logs relay, then restart the lab"
         ) from exc
     if not line:
-        raise LabError("the relay closed the connection without an answer: see hvlab logs relay")
+        raise LabError("the relay closed the connection without replying: see hvlab logs relay")
     answer: dict[str, Any] = json.loads(line)
     if "error" in answer:
-        raise LabError(f"the relay refuses: {answer['error']}")
+        raise LabError(f"the relay rejected the request: {answer['error']}")
     return answer

@@ -1,4 +1,4 @@
-"""What `hvlab fault` does to wires, on top of what the topology says of them."""
+"""Link faults injected with `hvlab fault`, applied on top of the topology's settings."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import asdict, dataclass, field
@@ -12,7 +12,7 @@ from lab.topology.networks import TrafficClass
 
 @dataclass(frozen=True, slots=True)
 class Way:
-    """From one host to another on a network."""
+    """The directed path from one host to another on a network."""
 
     network: str
     sender: str
@@ -21,14 +21,14 @@ class Way:
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """On every way that these words mean; an empty word is any."""
+    """An impairment of all matching paths. An empty sender or receiver matches any host."""
 
     network: str
     sender: str
     receiver: str
     impairment: Impairment
     kinds: tuple[TrafficClass, ...] = ()
-    """Empty: the whole wire, whose rate all classes share."""
+    """The affected classes; empty for the whole link, whose rate all classes share."""
 
     def hits(self, way: Way) -> bool:
         return (
@@ -40,23 +40,23 @@ class Fault:
 
 @dataclass(frozen=True, slots=True)
 class Hurt:
-    """All faults of one way together."""
+    """The combined effect of all faults on one path."""
 
     whole: Impairment = CLEAN
     of_class: Mapping[TrafficClass, Impairment] = field(default_factory=dict)
 
 
 def classes_of(cut: Cut, doors: Iterable[Door]) -> tuple[TrafficClass, ...]:
-    """What travels by the port that is meant, and is of the class that is; both may be any."""
+    """Return the traffic classes that match the cut's port and class; either may be unset."""
     by_port = {door.kind for door in doors if cut.port in (0, door.port)}
     return tuple(kind for kind in TrafficClass if kind in by_port and cut.kind in ("", kind.value))
 
 
 def faults_of(cut: Cut, doors: Iterable[Door]) -> Iterator[Fault]:
-    """One for each direction that it names."""
+    """Yield one fault for each direction of the cut."""
     kinds = classes_of(cut, doors) if cut.port or cut.kind else ()
     if not kinds and (cut.port or cut.kind):
-        return  # nothing travels there, which is not everything
+        return  # no class matches, and empty `kinds` would mean all of them
     if cut.rate_bytes_per_s or cut.delay_s:
         impairment = Impairment(cut.rate_bytes_per_s, cut.delay_s)
     else:
@@ -68,7 +68,7 @@ def faults_of(cut: Cut, doors: Iterable[Door]) -> Iterator[Fault]:
 
 
 def hurts(faults: Iterable[Fault], ways: Iterable[Way]) -> dict[Way, Hurt]:
-    """Of each way that is hit, what happens on it; several faults add up."""
+    """Return the combined impairment of each affected path."""
     found: dict[Way, Hurt] = {}
     faults = tuple(faults)
     for way in ways:
@@ -91,7 +91,7 @@ def dump(faults: Iterable[Fault]) -> list[dict[str, Any]]:
 
 
 def load(rows: Iterable[dict[str, Any]]) -> list[Fault]:
-    """ValueError, KeyError or TypeError where a row is none."""
+    """Parse dumped faults. Raises ValueError, KeyError or TypeError for an invalid row."""
     return [
         Fault(
             network=str(row["network"]),

@@ -1,7 +1,7 @@
-"""What the relay reads from a frame on its way between two ports of the switch.
+"""Parse the frames that the relay forwards between switch ports.
 
-Hosts hand over long packets unsplit, up to 64 kB. In front of each frame the kernel says how it is
-to be split, and whether its checksum is still to be made (`struct virtio_net_hdr`).
+Hosts send unsegmented (GSO) packets of up to 64 kB. The kernel prefixes each frame with a `struct
+virtio_net_hdr`, which gives the segment size and whether the checksum is still pending.
 """
 
 import struct
@@ -12,28 +12,28 @@ from lab.relay.wires import SEGMENT_HEADERS_BYTES
 from lab.topology.networks import TrafficClass
 
 ABOUT = struct.Struct("=BBHHHH")
-"""Flags, kind of splitting, where data may begin, bytes in each piece, where the checksum goes."""
+"""virtio_net_hdr: flags, GSO type, header length, segment size, checksum start and offset."""
 
 CHECKSUM_IS_DUE = 1
 ETHERNET_BYTES = 14
 PORTS_AT = ETHERNET_BYTES + 20
 FIXED = struct.Struct(">12xHB8xB")
-"""Of Ethernet and IP: ethertype, version with the length of the header, transport."""
+"""Ethernet and IP header fields: ethertype, version and header length, transport."""
 
 PORTS = struct.Struct(">HH")
 IPV4, PLAIN_HEADER = 0x0800, 0x45
 
 Told = Mapping[tuple[int, int], TrafficClass]
-"""Classes by transport and port."""
+"""Traffic classes by (transport, port)."""
 
 
 @dataclass(frozen=True, slots=True)
 class About:
-    """What the kernel says of a frame."""
+    """The fields of a frame's virtio_net_hdr that the relay uses."""
 
     is_unsummed: bool
     piece_bytes: int
-    """0: it travels as it is."""
+    """The GSO segment size; 0 if the frame is not to be segmented."""
 
     @classmethod
     def of(cls, words: bytes) -> "About":
@@ -41,7 +41,7 @@ class About:
         return cls(bool(flags & CHECKSUM_IS_DUE), piece_bytes)
 
     def more_bytes(self, frame_bytes: int) -> int:
-        """What the headers of its other pieces add to it on a real wire."""
+        """Return the header bytes that segmentation would add on a physical link."""
         if not self.piece_bytes:
             return 0
         pieces = -(-(frame_bytes - SEGMENT_HEADERS_BYTES) // self.piece_bytes)
@@ -49,7 +49,10 @@ class About:
 
 
 def kind_of(frame: bytes, told: Told) -> TrafficClass:
-    """By the port at either end; what has none, such as ARP, is a client's."""
+    """Classify a frame by its ports.
+
+    Anything without a known port, such as ARP, is client traffic.
+    """
     if len(frame) < PORTS_AT + PORTS.size:
         return TrafficClass.CLIENT
     ethertype, header, transport = FIXED.unpack_from(frame)

@@ -1,8 +1,8 @@
-"""Who is behind the relay: the addresses that it owns, and where the programs really listen.
+"""The relay's address plan: the addresses it listens on and the backends it forwards to.
 
-On a network that is relayed the relay owns everybody's address, and each program listens on one
-behind it: the same address with another last number. Who dials an address of the network reaches
-the relay, which knows the way from the two addresses: programs send from their own.
+On a relayed network the relay owns every host's address, and each program listens on a backend
+address that differs in the last octet. Programs send from their backend address, so a connection's
+source and destination identify its path.
 """
 
 import dataclasses
@@ -19,31 +19,34 @@ if TYPE_CHECKING:
     from lab.topology.topology import Topology
 
 BEHIND_BY = 100
-"""Nodes are hosts 1 to 64 and then 101 to 164 behind the relay."""
+"""Nodes have host numbers 1 to 64, and backend addresses 101 to 164."""
 
 BEHIND_FROM_TOP = 50
-"""Coordinators and the san count down from 250, and from 200 behind the relay."""
+"""Coordinators and the SAN count down from 250, and their backend addresses from 200."""
 
 RATE_BYTES_PER_S_MAX = 312_500_000
-"""2.5 Gbit/s takes half a processor of the relay. A faster wire is as fast as the machine."""
+"""2.5 Gbit/s costs the relay half a CPU. Faster links are not rate-limited."""
 
 PROBE_PORT = 3390
-"""TCP and UDP: what a class does is measured at this port and the number of the class."""
+"""Each traffic class is probed over TCP and UDP at this port plus the index of the class."""
 
 PROBES = {kind: PROBE_PORT + number for number, kind in enumerate(TrafficClass)}
 
 
 def client_port(port: int) -> int:
-    """Where clients of proxied VMs find what is at `port` of others: it takes rights to listen
-    below 1024.
+    """Return the port on which clients reach a proxied VM's `port`.
+
+    Ports below 1024 are remapped because binding them needs privileges.
     """
     return port if port >= 1024 else 8000 + port
 
 
 @dataclass(frozen=True, slots=True)
 class VmNetwork:
-    """VMs have their addresses in `subnet`, and their adapters are plugged in at `address`: the
-    relay as a virtual switch, which itself listens at `behind`.
+    """A network of proxied VMs, for which the relay acts as the virtual switch.
+
+    VMs have addresses in `subnet`. Their adapters connect to `address`, which is forwarded to the
+    virtual switch at `behind`.
     """
 
     subnet: str
@@ -54,7 +57,7 @@ class VmNetwork:
 
 @dataclass(frozen=True, slots=True)
 class Door:
-    """One address of the relay: `host` on `network`, and the port of a class behind it."""
+    """A relay listener for one port of `host` on `network`; forwards `address` to `behind`."""
 
     network: str
     host: str
@@ -66,36 +69,38 @@ class Door:
 
 
 def behind(address: str) -> str:
-    """Where a program listens whose address is the relay's."""
+    """Return the backend address of the program whose `address` the relay owns."""
     start, _, last = address.rpartition(".")
     number = int(last)
     return f"{start}.{number + BEHIND_BY if number <= 64 else number - BEHIND_FROM_TOP}"
 
 
 def carried(impairment: Impairment) -> Impairment:
-    """What the relay makes of it: a rate that it could not keep up with is none."""
+    """Return `impairment` without its rate limit if that is more than the relay can forward."""
     too_fast = impairment.rate_bytes_per_s > RATE_BYTES_PER_S_MAX
     return replace(impairment, rate_bytes_per_s=0) if too_fast else impairment
 
 
 def remarks(topology: "Topology") -> tuple[str, ...]:
-    """What networks of this topology do not do on loopback, a sentence each."""
+    """Return warnings about network settings that the loopback fabric ignores."""
     found = []
     for network in topology.networks:
         nics = [nic(topology, host, network) for host in hosts_on(topology, network)]
         fastest = max(one.rate or 0 for one in nics)
         if fastest > RATE_BYTES_PER_S_MAX:
             found.append(
-                f"{network}: {exact_bit_rate(fastest)} is more than the fabric loopback can hold "
-                "back; it is as fast as the machine"
+                f"{network}: {exact_bit_rate(fastest)} is above the highest rate limit of the "
+                "loopback fabric, so the rate is not limited"
             )
         if any(one.mtu for one in nics):
-            found.append(f"{network}: the fabric loopback has no MTU; netns has")
+            found.append(
+                f"{network}: the loopback fabric ignores the MTU; use --fabric netns to apply it"
+            )
     return tuple(found)
 
 
 def shaped_networks(topology: "Topology") -> tuple[str, ...]:
-    """The networks on which some link does something; the others go direct."""
+    """Return the networks that have traffic classes or an impaired link."""
     return tuple(
         network
         for network, words in topology.networks.items()
@@ -109,12 +114,12 @@ def shaped_networks(topology: "Topology") -> tuple[str, ...]:
 
 
 def relayed_networks(topology: "Topology") -> tuple[str, ...]:
-    """The networks that go through the relay; none: the lab has no relay."""
+    """Return the networks that go through the relay. If there are none, the lab has no relay."""
     return tuple(topology.networks) if topology.relay else shaped_networks(topology)
 
 
 def doors_of(layout: "Layout") -> list[Door]:
-    """All that the relay of a lab listens on; empty where it has none."""
+    """Return all listeners of a lab's relay; empty if it has no relay."""
     networks = dict.fromkeys(net for own in layout.nodes.values() for net in own)
     found: list[Door] = []
     for network in networks:
@@ -127,7 +132,11 @@ def doors_of(layout: "Layout") -> list[Door]:
 
 
 def _vm_door(network: str, addresses: dict[str, str], vms: VmNetwork) -> Door:
-    """Clients are where that address is: what they and a VM say passes the wires in between."""
+    """Return the virtual switch's listener.
+
+    Clients count as being on the host with that address, so their traffic to a VM crosses the links
+    between that host and the VM's node.
+    """
     host = next(host for host, address in addresses.items() if address == vms.address)
     words = (vms.address, vms.behind, vms.port, TrafficClass.CLIENT, True)
     return Door(network, host, *words)
@@ -136,7 +145,7 @@ def _vm_door(network: str, addresses: dict[str, str], vms: VmNetwork) -> Door:
 def doors(
     network: str, addresses: dict[str, str], nodes: set[str], ports: "Ports"
 ) -> Iterator[Door]:
-    """What the relay listens on for the hosts of one network, by their addresses."""
+    """Yield the listeners for the hosts of one network."""
     stream = {
         TrafficClass.MIGRATION: ports.migration,
         TrafficClass.CSV: ports.csv,

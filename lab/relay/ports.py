@@ -1,5 +1,7 @@
-"""A port of the virtual switch that the relay is for VMs: an address, the VM whose adapter is
-plugged in there, and its clients, who stay when the VM moves.
+"""The state of one port of the relay's virtual switch.
+
+A port has one VM address, the adapter that is currently attached, and client connections, which
+survive a migration.
 """
 
 from collections.abc import Iterator
@@ -11,7 +13,7 @@ from protocol.proxy_stream import CLIENTS_MAX, End, numbered
 
 
 class Port:
-    """Both ends of it are told apart by numbers: a client has one that nobody had before."""
+    """A virtual switch port. Both tunnel ends identify clients by numbers that are never reused."""
 
     def __init__(self) -> None:
         self.ends: dict[int, End] = {}
@@ -21,37 +23,37 @@ class Port:
         self._came = 0
         self._due: dict[int, None] = {}
 
-    # ---- for clients
+    # ---- client side
 
     @property
     def is_full(self) -> bool:
         return len(self.ends) >= CLIENTS_MAX
 
     def come(self, port: int) -> int:
-        """A new client of what the VM has at `port`, by its number."""
+        """Register a new client of the VM's `port` and return its number."""
         self._came += 1
         client = numbered(self._came, port)
         self.ends[client] = End()
         return client
 
     def touch(self, client: int) -> None:
-        """It has said, heard or ended something."""
+        """Mark a client as having data, an acknowledgement or a close to send."""
         self._due[client] = None
 
-    # ---- for the cable
+    # ---- tunnel side
 
     def refusal(self, plug: PluggedIn, now: float) -> str:
-        """Why this adapter is not let in; nothing if it is. `now`: CLOCK_BOOTTIME."""
+        """Return why the adapter may not attach, or "" if it may. `now` is CLOCK_BOOTTIME."""
         if plug.until_s <= now:
-            return "its guest may not run any more"
+            return "its guest's lease has expired"
         if self.is_plugged and self._until_s > now and plug.epoch < self._epoch:
-            return f"the VM runs under epoch {self._epoch}, not under {plug.epoch}"
+            return f"stale epoch {plug.epoch}: the VM is running at epoch {self._epoch}"
         return ""
 
     def plug(self, plug: PluggedIn) -> tuple[Rehomed, tuple[int, ...]]:
-        """The guest is there now: how far its clients have come, and whom it does not know.
+        """Attach an adapter. Return the clients' stream positions and the clients that are lost.
 
-        Those whom no guest has heard yet are new to this one.
+        Clients that no guest has seen yet are kept and appear as new connections.
         """
         self.is_plugged, self._epoch, self._until_s = True, plug.epoch, plug.until_s
         known = {one.client: one.heard for one in plug.clients}
@@ -73,15 +75,19 @@ class Port:
         self._until_s = until_s
 
     def may_speak(self, now: float) -> bool:
-        """Whether what its guest says still counts: one that is frozen does not know the time."""
+        """Return whether the guest's lease is still valid.
+
+        A paused guest cannot check this itself.
+        """
         return self.is_plugged and now < self._until_s
 
     def arrived(self, said: Carried) -> End | None:
-        """Whose client has something to hear now; None if that one has gone. BadFrame if it cannot
-        be.
+        """Handle a message from the guest; return the client's stream, or None if it has closed.
+
+        Raises BadFrame for an invalid message.
         """
         if not numbered(1, 0) <= said.client < numbered(self._came + 1, 0):
-            raise BadFrame(f"client {said.client} has never been here")
+            raise BadFrame(f"unknown client {said.client}")
         end = self.ends.get(said.client)
         if end is not None:
             end.arrived(said)
@@ -89,7 +95,7 @@ class Port:
         return end
 
     def next(self) -> Iterator[Carried]:
-        """All that there is to say over the cable now."""
+        """Yield all messages that are ready to send through the tunnel."""
         if not self.is_plugged:
             return
         for client in tuple(self._due):

@@ -1,4 +1,4 @@
-"""All wires of a lab between their hosts: what is sent passes one link behind the other."""
+"""The network model of a lab: each packet passes through the chain of links on its path."""
 
 import itertools
 from collections.abc import Iterable, Iterator
@@ -18,12 +18,12 @@ if TYPE_CHECKING:
 
 
 SEGMENT_HEADERS_BYTES = 66
-"""Ethernet, IP and TCP, which take their time on a wire, too."""
+"""Ethernet, IP and TCP headers, which count towards a link's rate."""
 
 
 @dataclass(frozen=True, slots=True)
 class Hop:
-    """Where a packet goes from a link: through the rest of them, and then to whom it is for."""
+    """A packet's remaining links, its content and its receiver."""
 
     links: tuple[Link, ...]
     content: bytes
@@ -39,13 +39,13 @@ def flipped(content: bytes, bit: int | None) -> bytes:
 
 
 class Wires:
-    """Every NIC sends over a link of its own and receives over one; a site has one each way, too.
+    """All links of a lab. Each NIC and each site has one link per direction.
 
-    A way between two hosts gets a link of its own once something is to happen on it alone.
+    A path between two hosts gets a dedicated link when a fault first applies to it.
     """
 
     def __init__(self, topology: "Topology", seed: str = "", *, are_counted: bool = True) -> None:
-        """`are_counted`: whether packets also pass links that do nothing but count them."""
+        """If `are_counted`, packets also pass through unimpaired links so that they are counted."""
         self._topology, self._seed, self._are_counted = topology, seed, are_counted
         self._out: dict[tuple[str, str], Link] = {}
         self._in: dict[tuple[str, str], Link] = {}
@@ -73,8 +73,8 @@ class Wires:
                 )
 
     def links(self, way: Way) -> tuple[Link, ...]:
-        """What lies on a way, in its order."""
-        if way not in self._links:  # asked for every packet, and changed by faults alone
+        """Return the links on a path, in order."""
+        if way not in self._links:  # cached: needed for every packet, changed only by faults
             self._links[way] = self._chain(way)
         return self._links[way]
 
@@ -94,7 +94,7 @@ class Wires:
         return self.whole(way, kind) is CLEAN
 
     def whole(self, way: Way, kind: TrafficClass) -> Impairment:
-        """All that happens to a class on a way, as one."""
+        """Return the combined impairment of a traffic class on a path."""
         if (way, kind) not in self._wholes:
             found = CLEAN
             for link in self.links(way):
@@ -110,19 +110,19 @@ class Wires:
             return topology.all_coordinators[host].site
         return None if topology.san is None else topology.san.site
 
-    # ---- what is sent and what arrives
+    # ---- sending and delivery
 
     def offer(
         self, way: Way, content: bytes, to: Any, now: float, headers_bytes: int = 0, **fields: Any
     ) -> None:
-        """`content` is sent; `to` is told of it when it arrives. `fields`: more of its Packet."""
+        """Send `content` for delivery to `to`. `fields` are passed on to its `Packet`."""
         first, *rest = self.links(way)
         hop = Hop(tuple(rest), content, to)
         self._busy.add(first)
         first.offer(Packet(hop, len(content) + headers_bytes, **fields), now)
 
     def passed(self, way: Way, kind: TrafficClass, content_bytes: int) -> None:
-        """So much of a connection went by on a clean way, where no link had to look at it."""
+        """Count stream bytes that bypassed the links of an unimpaired path."""
         segments = -(-content_bytes // SEGMENT_BYTES)
         for link in self.links(way):
             counters = link.counters[kind]
@@ -140,7 +140,9 @@ class Wires:
                 yield link, due_s
 
     def deliver(self, now: float) -> Iterator[tuple[Any, bytes, Delivery]]:
-        """Everything that has come to its end by `now`, in order: to whom, what, and how."""
+        """Yield (receiver, content, delivery) for each packet that has arrived by `now`, in
+        order.
+        """
         while due := min(self._due(), key=lambda one: one[1], default=None):
             link, due_s = due
             if due_s > now:
@@ -159,11 +161,12 @@ class Wires:
                 hop.links[0].offer(onward, delivery.at_s)
         self._busy = {link for link in self._busy if link.due_s() is not None}
 
-    # ---- what happens on them
+    # ---- faults and counters
 
     def hurt(self, faults: Iterable[Fault], now: float) -> int:
-        """From now on these faults hold, besides what the topology says, and no others; how many
-        ways they hit. A way on which nothing changes is left alone.
+        """Replace the active faults and return the number of affected paths.
+
+        Faults add to the topology's settings. Paths whose faults do not change are left untouched.
         """
         wanted = hurts(faults, self.ways())
         for way in {**self._hurt, **wanted}:
@@ -188,14 +191,14 @@ class Wires:
         return len(wanted)
 
     def ways(self) -> Iterator[Way]:
-        """From everybody to everybody else."""
+        """Yield the path between every ordered pair of hosts on each network."""
         for network in self._topology.networks:
             hosts = hosts_on(self._topology, network)
             for sender, receiver in itertools.permutations(hosts, 2):
                 yield Way(network, sender, receiver)
 
     def counted(self) -> Iterator[tuple[str, str, str, TrafficClass, Any]]:
-        """Network, host, out or in, class, counters: of every class that was seen on a NIC."""
+        """Yield (network, host, "out" or "in", class, counters) for each class seen on a NIC."""
         for turn, links in (("out", self._out), ("in", self._in)):
             for (host, network), link in links.items():
                 for kind, counters in link.counters.items():

@@ -1,4 +1,4 @@
-"""Datagrams through the relay: one socket at each address that it owns for a port."""
+"""The relay's UDP proxy, with one socket for each address and port that it owns."""
 
 import asyncio
 import contextlib
@@ -11,15 +11,15 @@ from lab.relay.io.switch import Switch
 from lab.relay.plan import Door
 
 BUFFER_BYTES = 1 << 20
-"""What comes while the relay has no time is late then, and not lost."""
+"""Large enough that datagrams are delayed rather than dropped while the relay is busy."""
 
 HEADERS_BYTES = 42
-"""Ethernet, IP and UDP, which take their time on a wire, too."""
+"""Ethernet, IP and UDP headers, which count towards a link's rate."""
 
 
 @dataclass(slots=True)
 class Datagram:
-    """One on its way: it leaves the relay from the sender's address towards the receiver."""
+    """A datagram in flight. It leaves the relay from the sender's address."""
 
     out: "Ear"
     to: tuple[str, int]
@@ -32,7 +32,7 @@ class Datagram:
 
 
 class Ear(asyncio.DatagramProtocol):
-    """Hears what is sent to one host, and says what that host sends."""
+    """The socket at one host's address: receives datagrams for the host and sends those from it."""
 
     def __init__(self, door: Door, switch: Switch, ears: "Ears") -> None:
         self.door, self.switch, self.ears = door, switch, ears
@@ -42,17 +42,17 @@ class Ear(asyncio.DatagramProtocol):
         sender = self.ears.host_at(str(addr[0]))
         out = None if sender is None else self.ears.by_host.get((sender, self.door.port))
         if sender is None or out is None:
-            return  # from nobody on this network
+            return  # not a host on this network
         way = Way(self.door.network, sender, self.door.host)
         to = Datagram(out, (self.door.behind, self.door.port))
         self.switch.send(way, data, to, HEADERS_BYTES, kind=self.door.kind)
 
     def error_received(self, exc: Exception) -> None:
-        """Nobody listens behind it: what is sent there is lost, as on any wire."""
+        """Ignore the error: a datagram for a backend that is not listening is simply lost."""
 
 
 class Ears:
-    """All sockets for datagrams of one network."""
+    """All UDP endpoints of one network."""
 
     def __init__(self, doors: list[Door], switch: Switch) -> None:
         self._doors, self._switch = [door for door in doors if not door.is_stream], switch

@@ -1,8 +1,8 @@
-"""Frames that the kernel hands over on their way between two ports of the switch, and takes back.
+"""Forward the Ethernet frames that the netns switch diverts to the relay.
 
-Instead of by the switch's port they leave by the interface `to.relay`, whose other end is
-`at.relay`; there a socket hears them, with the mark that says between whom they travel. What is due
-goes out by the port that it was meant for, without a mark, and so to the host.
+A diverted frame leaves through the interface `to.relay` instead of its switch port. A packet socket
+on the peer, `at.relay`, receives it with the mark that identifies its path. When due, it is sent
+unmarked through the original port.
 """
 
 import asyncio
@@ -29,10 +29,10 @@ TO_RELAY, AT_RELAY = "to.relay", "at.relay"
 MTU = 65535
 FRAME_BYTES_MAX = ABOUT.size + MTU + 14
 AT_ONCE = 64
-"""So many are read before those that are due go out."""
+"""The maximum number of frames to read before delivering those that are due."""
 
 BUFFER_BYTES = 64 << 20
-"""What comes while the relay has no time is late then, and not lost."""
+"""Large enough that frames are delayed rather than dropped while the relay is busy."""
 
 ETH_P_ALL = 3
 SOL_PACKET, PACKET_VNET_HDR = 263, 15
@@ -41,7 +41,7 @@ SO_SNDBUFFORCE, SO_RCVBUFFORCE, SO_RCVMARK = 32, 33, 75
 
 @dataclass(frozen=True, slots=True)
 class Path:
-    """Between two ports of the switch."""
+    """A path between two switch ports, with the socket of its output port."""
 
     way: Way
     out: socket.socket
@@ -49,20 +49,20 @@ class Path:
 
 @dataclass(frozen=True, slots=True)
 class Frame:
-    """One on its way, with what the kernel says about it."""
+    """A frame in flight, with its virtio_net_hdr."""
 
     words: bytes
     out: socket.socket
 
     def arrived(self, content: bytes, delivery: Delivery) -> None:
         if delivery.flipped_bit is not None and About.of(self.words).is_unsummed:
-            return  # its checksum would be made behind the flaw; on a wire it tells the receiver
-        with contextlib.suppress(OSError):  # its queue is full, as that of a switch may be
+            return  # a later checksum would hide the corruption; a real receiver would drop it
+        with contextlib.suppress(OSError):  # the queue is full: drop it, as a switch would
             self.out.sendmsg([self.words, content])
 
 
 class Frames:
-    """All that takes the detour, in the namespace of the switch that we are in."""
+    """Forwards all diverted frames. Must run in the switch namespace."""
 
     def __init__(self, topology: "Topology", switch: Switch) -> None:
         self._topology, self._switch = topology, switch
@@ -72,7 +72,7 @@ class Frames:
         self._ear: socket.socket | None = None
 
     def open(self) -> None:
-        """LabError if this kernel has no such detour."""
+        """Open the sockets and start diverting. Raises LabError if the kernel lacks support."""
         from lab.netns import diverting
 
         for way in self._switch.wires.ways():
@@ -86,8 +86,8 @@ class Frames:
             self._ear.setsockopt(socket.SOL_SOCKET, SO_RCVMARK, 1)
         except OSError as exc:
             raise LabError(
-                "this kernel does not say from where a frame comes: delays on the fabric netns "
-                "need Linux 5.19; use --fabric loopback"
+                "this kernel does not report packet marks (SO_RCVMARK): delays on the netns "
+                "fabric need Linux 5.19; use --fabric loopback"
             ) from exc
         asyncio.get_running_loop().add_reader(self._ear, self._hear)
         diverting.divert(tuple(self._outs), TO_RELAY)
@@ -117,7 +117,7 @@ class Frames:
 
 
 def _packets(interface: str, protocol: int, force: int, usual: int) -> socket.socket:
-    """A socket for whole frames of one interface, with as much room as we may have."""
+    """Open a packet socket on an interface, with the largest buffer permitted."""
     sock = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, 0)
     sock.setblocking(False)
     try:

@@ -1,4 +1,4 @@
-"""The relay as a program: it carries until it is told to stop."""
+"""The relay's main loop."""
 
 import asyncio
 import json
@@ -18,8 +18,9 @@ if TYPE_CHECKING:
 
 
 class FineSelector(selectors.EpollSelector):
-    """Wakes to the microsecond: epoll alone rounds up to milliseconds, as does every loop upon it,
-    and a wire of half a millisecond would be one of one and a half.
+    """A selector with microsecond timeouts.
+
+    epoll rounds timeouts up to milliseconds, which would turn a 0.5 ms delay into 1.5 ms.
     """
 
     def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
@@ -36,8 +37,9 @@ def run(
     control: Path,
     ready_fd: int | None,
 ) -> None:
-    """Carry until SIGTERM; OSError says which address could not be had. Without doors it is in the
-    switch of a lab, where the kernel hands over frames.
+    """Forward traffic until SIGTERM or SIGINT. Raises OSError if an address cannot be bound.
+
+    If `listeners` is None, the relay runs in a netns switch and forwards diverted frames.
     """
     with asyncio.Runner(loop_factory=lambda: asyncio.SelectorEventLoop(FineSelector())) as runner:
         runner.run(_live(topology, doors, vm_networks, control, ready_fd))

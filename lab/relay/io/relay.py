@@ -1,7 +1,7 @@
-"""The relay of a lab: its doors open, its wires as the topology says, and a socket to hurt them by.
+"""The relay server: its listeners, its network model and its control socket.
 
-A request is a line of JSON, and so is its answer: `{"do": "hurt", "faults": [...]}` with all faults
-that hold from now on, and `{"do": "counters"}`.
+Requests and replies are single lines of JSON. `{"do": "hurt", "faults": [...]}` replaces the active
+faults, and `{"do": "counters"}` returns the packet counters.
 """
 
 import asyncio
@@ -30,8 +30,9 @@ REQUEST_BYTES_MAX = 64 * 1024
 
 
 class Relay:
-    """All doors of a lab and the wires between them, and the virtual switches of its VMs; without
-    doors, what the kernel's switch has left to it.
+    """A lab's listeners, the links between them and the virtual switches of its VMs.
+
+    If `listeners` is None, it forwards the frames that the netns switch diverts to it.
     """
 
     def __init__(
@@ -90,11 +91,11 @@ class Relay:
         writer.close()
 
     def answer(self, line: bytes) -> dict[str, Any]:
-        """What is said to a request; what is off with it stands under `error`."""
+        """Return the reply to a request line. For an invalid request it has an `error` key."""
         try:
             return self._do(json.loads(line))
         except (ValueError, KeyError, TypeError, AttributeError) as exc:
-            return {"error": f"this is no request to the relay: {exc}"}
+            return {"error": f"invalid relay request: {exc}"}
 
     def _do(self, request: dict[str, Any]) -> dict[str, Any]:
         match request["do"]:
@@ -107,7 +108,7 @@ class Relay:
                 seen = {"delivered": self.switch.delivered, "late": self.switch.late}
                 return {**seen, "wires": self._counted()}
             case other:
-                raise ValueError(f"{other!r} is none of hurt and counters")
+                raise ValueError(f"unknown operation {other!r}: expected hurt or counters")
 
     def _counted(self) -> list[dict[str, Any]]:
         return [
@@ -120,7 +121,7 @@ class Relay:
 
 
 async def ask(control: Path, request: dict[str, Any]) -> dict[str, Any]:
-    """Ask the relay that listens at `control`; ValueError with what it says is off."""
+    """Send a request to the relay at `control`. Raises ValueError if it replies with an error."""
     with short_path(control) as place:
         reader, writer = await asyncio.open_unix_connection(place, limit=1 << 22)
     try:

@@ -1,4 +1,4 @@
-"""Bytes from one socket to another that never enter this program: the kernel moves its pages."""
+"""Zero-copy forwarding between sockets with splice(2)."""
 
 import asyncio
 import contextlib
@@ -11,7 +11,7 @@ _FLAGS = os.SPLICE_F_NONBLOCK | os.SPLICE_F_MOVE
 
 
 async def readable(sock: socket.socket) -> None:
-    """Wait until `sock` has something, or its end."""
+    """Wait until `sock` has data or is at EOF."""
     loop = asyncio.get_running_loop()
     future = loop.create_future()
     loop.add_reader(sock, _wake, future)
@@ -22,7 +22,7 @@ async def readable(sock: socket.socket) -> None:
 
 
 async def writable(sock: socket.socket) -> None:
-    """Wait until `sock` takes something."""
+    """Wait until `sock` accepts data."""
     loop = asyncio.get_running_loop()
     future = loop.create_future()
     loop.add_writer(sock, _wake, future)
@@ -38,7 +38,7 @@ def _wake(future: "asyncio.Future[None]") -> None:
 
 
 class Splice:
-    """One direction of a connection on a clean way. It holds nothing between two calls."""
+    """Splices one direction of a connection. Its pipe is empty between calls."""
 
     def __init__(self, source: socket.socket, sink: socket.socket) -> None:
         self._source, self._sink = source, sink
@@ -51,12 +51,14 @@ class Splice:
         os.close(self._writer)
 
     async def move(self) -> int:
-        """Move what is there; -1 where nothing is yet, 0 at the end of the stream."""
+        """Forward the available bytes and return their count: -1 if there are none yet, 0 at
+        EOF.
+        """
         try:
             moved = os.splice(self._source.fileno(), self._writer, PIPE_BYTES, flags=_FLAGS)
         except BlockingIOError:
             return -1
-        if not moved:  # splice tells nobody of a reset; this raises it
+        if not moved:  # splice does not report a reset, but recv raises it
             self._source.recv(1)
         left = moved
         while left:

@@ -1,7 +1,8 @@
-"""TCP connections through the relay: one on each side of it, and the wires between them.
+"""The relay's TCP proxy.
 
-The relay ends the client's TCP. On a clean way the kernel moves the bytes; on any other they travel
-in pieces, and who sends waits when too many of them are under way.
+The relay terminates the client's connection and opens another to the backend. On an unimpaired path
+it splices the two. Otherwise data passes through the network model in chunks, with backpressure
+when too much is in flight.
 """
 
 import asyncio
@@ -21,11 +22,11 @@ from lab.relay.plan import RATE_BYTES_PER_S_MAX, Door
 from lab.relay.wires import SEGMENT_HEADERS_BYTES
 
 PIECE_S = 0.001
-"""So long a piece has the wire for itself, and whoever goes first waits that long."""
+"""The transmission time of one chunk, and thus the wait of a higher-priority packet behind it."""
 
 PIECE_BYTES_MIN, PIECE_BYTES_MAX = 4 * SEGMENT_BYTES, 176 * SEGMENT_BYTES
 UNDER_WAY_BYTES_MIN, UNDER_WAY_BYTES_MAX = 1 << 20, 32 << 20
-"""As with the buffers of a connection: enough for a long wire, and not without end."""
+"""Bounds on the bytes in flight, like a socket buffer: enough for a long link, but finite."""
 
 CONNECT_WITHIN_S = 10.0
 MOVES_IN_A_ROW = 16
@@ -34,7 +35,7 @@ RESET = struct.pack("ii", 1, 0)
 
 @dataclass(slots=True, eq=False)
 class Reset:
-    """The news that the other end is gone, on its way."""
+    """A connection reset in flight."""
 
     connection: "Connection"
 
@@ -45,7 +46,7 @@ class Reset:
 
 @dataclass(slots=True, eq=False)
 class Knock:
-    """What is said before there is a connection, on its way."""
+    """A handshake packet in flight."""
 
     heard: asyncio.Event
 
@@ -68,13 +69,13 @@ class Pump:
         self._ends = False
 
     async def run(self) -> None:
-        """Until its source has ended and all has arrived."""
+        """Forward until the source reaches EOF and all data has been delivered."""
         splice = Splice(self._source, self._sink)
         writing = asyncio.ensure_future(self._write())
         try:
             while await self._step(splice):
                 pass
-            self._offer(b"")  # the end travels behind all that was sent
+            self._offer(b"")  # EOF follows the data through the links
             await writing
         finally:
             writing.cancel()
@@ -83,7 +84,7 @@ class Pump:
                 link.forget(self)
 
     async def _step(self, splice: Splice) -> bool:
-        """Take what the source has; False at its end."""
+        """Forward the data that the source has available. Return False at EOF."""
         if not self._under_way and self._switch.wires.is_clean(self.way, self._kind):
             for _ in range(MOVES_IN_A_ROW):
                 moved = await splice.move()
@@ -119,7 +120,7 @@ class Pump:
         )
 
     def arrived(self, content: bytes, delivery: Delivery) -> None:
-        """Some bytes have come to the other side, or the end of the stream."""
+        """Queue delivered data for the sink. Empty `content` means EOF."""
         del delivery
         if content:
             self._out.append(memoryview(content))
@@ -147,7 +148,7 @@ class Pump:
 
 
 class Connection:
-    """A client's connection to a door, and ours to who is behind it."""
+    """A proxied connection: the client's socket and the relay's socket to the backend."""
 
     def __init__(self, door: Door, sender: str, here: str, switch: Switch) -> None:
         self.way = Way(door.network, sender, door.host)
@@ -157,7 +158,9 @@ class Connection:
         self._task: asyncio.Task[None] | None = None
 
     async def run(self, client: socket.socket) -> None:
-        """From its first byte to its end; `here` is the address that it goes on from."""
+        """Connect to the backend from the sender's address and forward until the connection
+        ends.
+        """
         self._task = asyncio.current_task()
         server = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
         self._socks = [client, server]
@@ -179,7 +182,9 @@ class Connection:
                 sock.close()
 
     async def _shake_hands(self) -> None:
-        """Nobody hears of a connection for which there is no way, there and back."""
+        """Simulate the handshake, so that the backend sees no connection unless both directions
+        work.
+        """
         for way in (self.way, self._back):
             knock = Knock(asyncio.Event())
             words = {"kind": self._door.kind, "flow": knock, "is_stream": True}
@@ -200,7 +205,10 @@ class Connection:
             await asyncio.gather(*tasks, return_exceptions=True)
 
     async def _tell_reset(self) -> None:
-        """One side is gone at once: the other hears of it over the wire, or never if it is cut."""
+        """Send a reset through the links and wait for it.
+
+        It does not arrive while the path is cut.
+        """
         told = Reset(self)
         self._heard = asyncio.Event()
         self._switch.send(
@@ -215,7 +223,7 @@ class Connection:
         await self._heard.wait()
 
     def abort(self) -> None:
-        """Both ends are reset now."""
+        """Reset both sockets."""
         for sock in self._socks:
             with contextlib.suppress(OSError):
                 sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, RESET)
@@ -223,10 +231,10 @@ class Connection:
 
 
 class Gate:
-    """Takes connections at one door."""
+    """Accepts TCP connections for one listener."""
 
     def __init__(self, door: Door, addresses: dict[str, tuple[str, str]], switch: Switch) -> None:
-        """`addresses`: of each host behind the relay its name and its address on this side."""
+        """`addresses` maps each backend address to the host's name and its relay-owned address."""
         self._door, self._addresses, self._switch = door, addresses, switch
         self._sock = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
         self._tasks: set[asyncio.Task[None]] = set()
@@ -247,7 +255,7 @@ class Gate:
         while True:
             client, peer = await asyncio.get_running_loop().sock_accept(self._sock)
             known = self._addresses.get(peer[0])
-            if known is None:  # from nobody on this network
+            if known is None:  # not a host on this network
                 client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, RESET)
                 client.close()
                 continue

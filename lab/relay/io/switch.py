@@ -1,4 +1,4 @@
-"""The wires in real time: what is sent goes into them, and comes out when it is due."""
+"""Drive the network model in real time."""
 
 import asyncio
 from typing import Any, Protocol
@@ -11,17 +11,18 @@ from lab.relay.wires import Wires
 
 class Receiver(Protocol):
     def arrived(self, content: bytes, delivery: Delivery) -> None:
-        """Something has come to its end."""
+        """Handle a packet that has passed its last link."""
 
 
 class Switch:
-    """Looks at the wires when something is due, and no sooner."""
+    """Feeds packets to the network model and sets a timer for the next delivery."""
 
     def __init__(self, wires: Wires) -> None:
         self.wires = wires
         self.delivered = self.late = 0
-        """How many datagrams there were, and how many came later than the machine should make them.
-        Of a connection there is more under way, which bridges such a wait.
+        """Counts of datagrams delivered, and of those delivered more than `LATE_S` late.
+
+        Streams are not counted, since their data in flight absorbs such delays.
         """
 
         self._loop = asyncio.get_running_loop()
@@ -38,9 +39,9 @@ class Switch:
         self.look()
 
     def look(self) -> None:
-        """Hand out what has arrived, and come back when the next thing is due."""
+        """Deliver the packets that are due and re-arm the timer."""
         now = self.now()
-        if self._looks:  # what arrives may be answered within the same moment
+        if self._looks:  # a receiver may send from within its callback
             return
         self._looks = True
         try:

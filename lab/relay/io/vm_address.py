@@ -1,4 +1,4 @@
-"""One VM's address at the relay, where the TCP of its clients ends."""
+"""A VM's address on the relay, which terminates its clients' TCP connections."""
 
 import asyncio
 import contextlib
@@ -21,13 +21,13 @@ if TYPE_CHECKING:
     from lab.relay.io.vm_ports import Cable
 
 ABSENT_MAX_S = 60.0
-"""A guest may stand still for 30 s while it migrates. Who is away for longer has no clients."""
+"""Clients are reset after the VM has been detached this long. A migration may pause it for 30 s."""
 
 BACKLOG = 512
 
 
 class ClientLink(asyncio.Protocol):
-    """One client's connection to what the VM has at `port`."""
+    """One client's connection to a port of the VM."""
 
     def __init__(self, vm: "VmAddress", port: int) -> None:
         self._vm, self._port = vm, port
@@ -49,7 +49,7 @@ class ClientLink(asyncio.Protocol):
     def eof_received(self) -> bool:
         self._end.end()
         self._vm.speak(self._number)
-        return True  # it may still listen
+        return True  # half-close: the client may still be reading
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._end.leave()
@@ -65,7 +65,7 @@ class ClientLink(asyncio.Protocol):
         self._vm.speak(self._number)
 
     def go_on(self) -> None:
-        """Give the client what has come for it, and take what it has to say."""
+        """Write pending data to the client, and resume reading if the window has room."""
         if self._transport.is_closing():
             return
         if self._is_held and self._end.room_bytes > 0:
@@ -78,24 +78,24 @@ class ClientLink(asyncio.Protocol):
             self._transport.write(data)
 
     def reset(self) -> None:
-        """Unless it is being told the rest, and that this was all."""
+        """Reset the connection, unless it is already closing gracefully."""
         if self._transport.is_closing():
             return
         sock = self._transport.get_extra_info("socket")
-        with contextlib.suppress(OSError):  # it has gone by itself
+        with contextlib.suppress(OSError):  # already closed
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, RESET)
         self._transport.abort()
 
 
 class TurnedAway(asyncio.Protocol):
-    """One client more than there can be."""
+    """Aborts a connection that exceeds the client limit."""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         cast(asyncio.Transport, transport).abort()
 
 
 class VmAddress:
-    """One VM's address: its clients, and the cable to where the VM is, if it is anywhere."""
+    """A VM's address: its clients and the tunnel to its adapter, if one is attached."""
 
     def __init__(self, address: str) -> None:
         self.port = Port()
@@ -107,11 +107,12 @@ class VmAddress:
         self._datagrams: socket.socket | None = None
 
     def plug(self, cable: "Cable", plug: PluggedIn) -> None:
-        """BadFrame if this adapter is not let in, OSError if the address cannot be had; else the
-        adapter before this one is out.
+        """Attach an adapter in place of the previous one.
+
+        Raises BadFrame if it is rejected, and OSError if the address cannot be bound.
         """
         if why := self.port.refusal(plug, boottime()):
-            raise BadFrame(f"{self._address} is not for this adapter: {why}")
+            raise BadFrame(f"adapter rejected for {self._address}: {why}")
         if self._cable is not None:
             self._cable.pull_out()
         if self._absent is not None:
@@ -148,21 +149,21 @@ class VmAddress:
         return TurnedAway() if self.port.is_full else ClientLink(self, port)
 
     def _throw(self, datagrams: socket.socket) -> None:
-        """One datagram to the guest, if that is anywhere."""
+        """Forward one datagram to the guest, or drop it if no adapter is attached."""
         with contextlib.suppress(OSError):
             data, (host, port) = datagrams.recvfrom(DATAGRAM_BYTES_MAX)
             if self._cable is not None:
                 self._cable.throw(Datagram(host, port, data))
 
     def thrown(self, datagram: Datagram) -> None:
-        """One from the guest."""
+        """Forward a datagram from the guest."""
         if self._datagrams is not None:
-            with contextlib.suppress(OSError, OverflowError, ValueError):  # it may be lost
-                host = str(IPv4Address(datagram.host))  # no name that would be looked up
+            with contextlib.suppress(OSError, OverflowError, ValueError):  # datagrams may be lost
+                host = str(IPv4Address(datagram.host))  # reject names, to avoid a DNS lookup
                 self._datagrams.sendto(datagram.data, (host, datagram.port))
 
     def unplugged(self, cable: "Cable") -> None:
-        """Clients wait for the next one, but not for ever."""
+        """Detach the tunnel. Clients wait up to `DETACHED_TIMEOUT_S` for the next one."""
         if cable is self._cable:
             self._cable = None
             self.port.unplug()
@@ -175,7 +176,7 @@ class VmAddress:
             self.links[said.client].go_on()
 
     def speak(self, client: int) -> None:
-        """This one has something for the guest."""
+        """Send a client's pending messages to the guest."""
         self.port.touch(client)
         self.flush()
 
@@ -184,7 +185,7 @@ class VmAddress:
             self._cable.say(*self.port.next())
 
     def close(self) -> None:
-        """Nobody answers here, and nobody is left waiting."""
+        """Stop listening and reset all clients."""
         if self._absent is not None:
             self._absent.cancel()
         for serving in self._servers:

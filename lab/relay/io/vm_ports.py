@@ -1,4 +1,4 @@
-"""The relay as the virtual switch of VMs: adapters are plugged in here by cables."""
+"""The relay's virtual switch, to which VM adapters attach through proxy tunnels."""
 
 import asyncio
 import contextlib
@@ -14,11 +14,11 @@ from protocol.io.clock import boottime
 from protocol.messages import Carried, Datagram, Message, PluggedIn, Renewed
 
 WAITING_BYTES_MAX = 1 << 20
-"""Datagrams are lost when more than this waits for the guest."""
+"""Datagrams for the guest are dropped once this many bytes are buffered."""
 
 
 class Cable(asyncio.Protocol):
-    """What an adapter says, and what it is told."""
+    """The relay's end of the tunnel to one VM adapter."""
 
     def __init__(self, ports: "VmPorts") -> None:
         self._ports = ports
@@ -52,7 +52,7 @@ class Cable(asyncio.Protocol):
             case Datagram() if self._vm is not None and self._vm.port.may_speak(boottime()):
                 self._vm.thrown(message)
             case _:
-                raise BadFrame(f"{type(message).__name__} is not for the relay now")
+                raise BadFrame(f"unexpected {type(message).__name__} message for the relay")
 
     def say(self, *messages: Message) -> None:
         if messages and not self._transport.is_closing():
@@ -63,7 +63,7 @@ class Cable(asyncio.Protocol):
             self.say(datagram)
 
     def pull_out(self) -> None:
-        """Nothing that it still says counts."""
+        """Abort the tunnel and ignore anything else that it sends."""
         self._transport.abort()
         self._left()
 
@@ -78,7 +78,7 @@ class Cable(asyncio.Protocol):
 
 
 class VmPorts:
-    """All VMs of one network, whose adapters are plugged in here."""
+    """The virtual switch for the VMs of one network."""
 
     def __init__(self, network: VmNetwork) -> None:
         self._subnet = IPv4Network(network.subnet)
@@ -88,16 +88,16 @@ class VmPorts:
         self.cables: set[Cable] = set()
 
     async def open(self) -> None:
-        """OSError if the address cannot be had."""
+        """Start listening. Raises OSError if the address cannot be bound."""
         loop = asyncio.get_running_loop()
         self._server = await loop.create_server(lambda: Cable(self), *self._at, backlog=BACKLOG)
 
     def at(self, address: str) -> VmAddress:
-        """BadFrame if this is none of a VM here."""
+        """Return the state of a VM address. Raises BadFrame if it is outside the subnet."""
         with contextlib.suppress(ValueError):
             if IPv4Address(address) in self._subnet:
                 return self._vms.setdefault(address, VmAddress(address))
-        raise BadFrame(f"{address[:40]!r} is no address of a VM on {self._subnet}")
+        raise BadFrame(f"{address[:40]!r} is not a VM address in {self._subnet}")
 
     async def close(self) -> None:
         if self._server is not None:

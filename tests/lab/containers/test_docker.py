@@ -16,7 +16,7 @@ def test_profiles_are_another_lab_or_stand_beside_one() -> None:
 
 @pytest.mark.parametrize(
     ("profiles", "why"),
-    [(["podman"], "there are 16-nodes, etcd, monitoring"), (["etcd", "16-nodes"], "choose one")],
+    [(["podman"], "one of 16-nodes, etcd, monitoring"), (["etcd", "16-nodes"], "choose one")],
 )
 def test_what_is_no_profile_or_no_single_lab_is_refused(profiles: list[str], why: str) -> None:
     with pytest.raises(LabError, match=why):

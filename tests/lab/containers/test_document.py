@@ -178,4 +178,4 @@ def test_the_command_prints_yaml_and_says_what_it_leaves_out(tmp_path: Path) -> 
 
     assert shown.exit_code == 0
     assert yaml.safe_load(shown.stdout) == document(parse_topology(SMALL))
-    assert shown.stderr == "without their delays and losses: wan\n"
+    assert shown.stderr == "delay and loss are not applied to: wan\n"

@@ -46,7 +46,7 @@ def test_what_is_behind_nothing_stays_as_it_is() -> None:
 @pytest.mark.parametrize(
     ("words", "says"),
     [
-        ({"loss": 1.5}, "a share is 0 to 1"),
+        ({"loss": 1.5}, "between 0 and 1"),
         ({"delay_s": -1.0}, "must be 0 or more"),
         ({"jitter_s": 0.1}, "arrive before they are sent"),
     ],

@@ -114,5 +114,5 @@ def test_a_rate_that_no_relay_carries_is_told_where_packets_are_delayed_and_nowh
         "nodes: {n1: , n2: }"
     )
     (remark,) = remarks(topology)
-    assert remark.startswith("far: 10Gbit/s is more than")
+    assert remark.startswith("far: 10Gbit/s exceeds")
     assert remarks(TOPOLOGY) == ()

@@ -78,8 +78,8 @@ def test_ports_are_found_by_names_without_a_plan() -> None:
 @pytest.mark.parametrize(
     ("words", "more", "said"),
     [
-        (", rate: 1Gbit/s, duplex: half", "", "let both directions share a rate"),
-        (", rate: 40Gbit/s", "", "shape to more than 34Gbit/s"),
+        (", rate: 1Gbit/s, duplex: half", "", "half duplex"),
+        (", rate: 40Gbit/s", "", "rates above 34Gbit/s"),
     ],
 )
 def test_what_this_fabric_cannot_do_is_refused_with_the_one_that_can(

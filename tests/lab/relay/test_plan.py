@@ -14,7 +14,7 @@ def test_a_wire_that_is_faster_than_the_relay_goes_direct_and_that_is_said() -> 
     four = builtin("four-nodes")
     assert shaped_networks(four) == ("management", "csv")
     (remark,) = remarks(four)
-    assert remark.startswith("migration: 10Gbit/s is more than the fabric loopback can hold back")
+    assert remark.startswith("migration: 10Gbit/s is above the highest rate limit")
     assert remarks(builtin("one-wire")) == ()
 
 

@@ -221,7 +221,7 @@ def test_an_adapter_of_an_older_epoch_or_without_a_lease_is_not_let_in() -> None
     port = Port()
     port.plug(PluggedIn("", Epoch(5), 10.0, ()))
     assert "epoch 5" in port.refusal(PluggedIn("", Epoch(4), 10.0, ()), 1.0)
-    assert "may not run" in port.refusal(PluggedIn("", Epoch(6), 1.0, ()), 1.0)
+    assert "lease has expired" in port.refusal(PluggedIn("", Epoch(6), 1.0, ()), 1.0)
     assert not port.refusal(PluggedIn("", Epoch(5), 10.0, ()), 1.0)
     assert not port.refusal(PluggedIn("", Epoch(4), 20.0, ()), 10.0)  # nobody is there any more
 

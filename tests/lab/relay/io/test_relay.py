@@ -268,8 +268,8 @@ async def test_requests_that_mean_nothing_are_answered_with_what_is_off(tmp_path
     (fault,) = dump([Fault("lan", "a", "", Impairment())])
     async with ground(tmp_path) as made:
         for request, says in (
-            ({"do": "dance"}, "none of hurt and counters"),
-            ({"do": "hurt", "faults": [{**fault, "impairment": {"loss": 2}}]}, "a share is 0 to 1"),
+            ({"do": "dance"}, "expected hurt or counters"),
+            ({"do": "hurt", "faults": [{**fault, "impairment": {"loss": 2}}]}, "between 0 and 1"),
             ({"do": "hurt", "faults": [{**fault, "impairment": {"lost": 1}}]}, "lost"),
             ({"do": "hurt", "faults": [{**fault, "kinds": ["all"]}]}, "all"),
         ):
