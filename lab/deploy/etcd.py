@@ -1,6 +1,5 @@
-"""etcd for a lab: real processes on loopback addresses, each with a folder of its own."""
+"""Run an etcd cluster for a lab: one process and data directory per member, on loopback."""
 
-import asyncio
 import shutil
 import socket
 from collections.abc import Sequence
@@ -10,21 +9,24 @@ from pathlib import Path
 import aiohttp
 
 from lab.errors import LabError
+from lab.polling import Poll
 from lab.process.procfs import Process, runs
 
 LOOK_EVERY_S = 0.02
 BEAT_MS, ELECTION_MS = 50, 500
-"""Half of etcd's own: after the death of its leader a lease is renewed within 1.1 s and not 2.1, in
-which a coordinator, whose lease lasts for 3, might lose its term.
+"""Half of etcd's defaults.
+
+After etcd's leader dies, a lease is renewed within 1.1 s instead of 2.1 s, which could cost a
+coordinator its 3 s lease and thus its term.
 """
 
 COMPACT_AFTER_REVISIONS = 20_000
-"""Older changes are forgotten, so that a lab that runs for days does not fill the disk."""
+"""Older revisions are compacted so that a long-running lab does not fill the disk."""
 
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """One etcd process: where it is asked, and where the others reach it."""
+    """An etcd member with its client and peer addresses."""
 
     name: str
     client: str
@@ -36,15 +38,15 @@ class Member:
 
 
 def program() -> str:
-    """The etcd of this machine; LabError says how to get one."""
+    """Return the path of etcd, or raise LabError with installation instructions."""
     found = shutil.which("etcd", path="/usr/local/bin:/usr/bin:/bin")
     if found is None:
-        raise LabError("there is no etcd on this machine: install the Debian package etcd-server")
+        raise LabError("etcd is not installed: install the Debian package etcd-server")
     return found
 
 
 def members(count: int, host: str) -> tuple[Member, ...]:
-    """So many members on free ports of `host`."""
+    """Return `count` members on free ports of `host`."""
     ports = iter(_free_ports(host, 2 * count))
     return tuple(
         Member(f"e{number}", f"{host}:{next(ports)}", f"{host}:{next(ports)}")
@@ -55,14 +57,14 @@ def members(count: int, host: str) -> tuple[Member, ...]:
 def argv(
     member: Member, everybody: Sequence[Member], data_dir: Path, token: str
 ) -> tuple[str, ...]:
-    """How this member is started, for the first time and again."""
+    """Return the command line that starts or restarts `member`."""
     return (program(), *options(member, everybody, data_dir, token))
 
 
 def options(
     member: Member, everybody: Sequence[Member], data_dir: Path, token: str
 ) -> tuple[str, ...]:
-    """What an etcd is told, wherever it is."""
+    """Return the command-line options of `member`, without the executable."""
     peers = ",".join(f"{one.name}=http://{one.peer}" for one in everybody)
     return (
         *("--name", member.name, "--data-dir", str(data_dir)),
@@ -81,28 +83,25 @@ def options(
 async def until_healthy(
     url: str, within_s: float, process: Process | None = None, log: Path | None = None
 ) -> None:
-    """Wait until this member answers and knows a leader; LabError if it ends or takes too long."""
+    """Wait until the member responds and has a leader. Raise LabError if it exits or times out."""
     where = "" if log is None else f" (log: {log})"
-    give_up_at = asyncio.get_running_loop().time() + within_s
     timeout = aiohttp.ClientTimeout(total=1.0)
     async with aiohttp.ClientSession(timeout=timeout) as http:
-        while True:
+        async for _ in Poll(within_s, LOOK_EVERY_S):
             if process is not None and not runs(process):
-                raise LabError(f"etcd at {url} ended before it was ready{where}")
+                raise LabError(f"etcd at {url} exited before it was ready{where}")
             try:
                 async with http.get(f"{url}/health") as response:
                     said = await response.json(content_type=None)
                     if response.status == 200 and said["health"] == "true":
                         return
             except (aiohttp.ClientError, OSError, ValueError, KeyError, TypeError):
-                pass  # not yet: it is asked again
-            if asyncio.get_running_loop().time() >= give_up_at:
-                raise LabError(f"etcd at {url} has no leader after {within_s:g} s{where}")
-            await asyncio.sleep(LOOK_EVERY_S)
+                pass  # not ready yet; retry
+    raise LabError(f"etcd at {url} has no leader after {within_s:g} s{where}")
 
 
 def _free_ports(host: str, count: int) -> list[int]:
-    """Held together while they are chosen, so that no two are the same."""
+    """Return free ports. All stay bound until the last is chosen, so they are distinct."""
     sockets = [socket.socket() for _ in range(count)]
     try:
         for sock in sockets:

@@ -1,6 +1,5 @@
-"""From a topology to a cluster that stands: programs started, cluster formed, VMs online."""
+"""Bring up a lab from a topology: start the processes, form the cluster and start the VMs."""
 
-import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
 from pathlib import Path
@@ -17,6 +16,7 @@ from lab.errors import LabError, UnknownFabric
 from lab.fabric.layout import COMPOSE
 from lab.fabric.registry import FABRICS
 from lab.home import Home, LabRecord, witness_path
+from lab.polling import Poll
 from lab.process.interrupts import uninterrupted
 from lab.topology.san import witness_lun
 from lab.topology.topology import Topology
@@ -39,21 +39,21 @@ async def bring_up(
     note: Note,
     programs: Programs | None = None,
 ) -> LabRecord:
-    """Start a lab, form its cluster of all nodes and create its VMs; all of it or nothing."""
+    """Start a lab, form its cluster and create its VMs. On failure, tear everything down."""
     if fabric == COMPOSE:
         raise UnknownFabric(
-            f"the fabric {COMPOSE} is for hvlab play: a lab of containers that stays is started by "
-            "make compose-up, and its file made by hvlab topology compose"
+            f"the {COMPOSE} fabric is only for hvlab play: start a persistent container lab with "
+            "make compose-up, and generate its file with hvlab topology compose"
         )
     if fabric not in FABRICS:
         known = ", ".join(name for name in FABRICS if name != COMPOSE)
-        raise UnknownFabric(f"there is no fabric {fabric!r}: choose one of {known}")
+        raise UnknownFabric(f"unknown fabric {fabric!r}: choose one of {known}")
     networks = FABRICS[fabric]()
 
     def allowed() -> None:
         count = len(topology.all_coordinators)
         coordinators = "a coordinator" if count == 1 else f"{count} coordinators"
-        san = "" if topology.san is None else "a san, "
+        san = "" if topology.san is None else "a SAN, "
         nodes = _several(len(topology.nodes), "node")
         note(f"{topology.name}: starting {san}{coordinators} and {nodes}")
         for remark in networks.remarks(topology):
@@ -73,7 +73,7 @@ def _several(number: int, noun: str) -> str:
 
 @contextlib.asynccontextmanager
 async def ended_on_failure(record: LabRecord, home: Home) -> AsyncIterator[None]:
-    """If what is inside fails, or is cancelled, the lab goes and only its logs stay."""
+    """Stop the lab and keep only its logs if the body fails or is cancelled."""
     try:
         yield
     except BaseException as exc:
@@ -87,7 +87,7 @@ async def ended_on_failure(record: LabRecord, home: Home) -> AsyncIterator[None]
 
 
 def keep_logs(record: LabRecord, home: Home) -> None:
-    """Move the logs to where those of failed starts are; who still writes them goes on there."""
+    """Move the logs to the directory for failed starts. Open log files remain writable."""
     kept = home.failed_logs(record.name)
     with contextlib.suppress(OSError):
         kept.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -103,7 +103,7 @@ async def furnish(
     state_dir: Path,
     luns: Mapping[str, str],
 ) -> None:
-    """All that the topology says of a cluster whose programs run: it forms, with disks and VMs."""
+    """Form the cluster in a running lab, then add the topology's disks and VMs."""
     await form(api, topology, note, state_dir, luns)
     if not topology.members:
         return
@@ -119,14 +119,15 @@ async def form(
     luns: Mapping[str, str] = NO_LUNS,
     spares: Collection[str] = (),
 ) -> None:
-    """Make one cluster of all nodes but the spare ones, as soon as the coordinator hears them all.
-    Where none has the Failover Clustering feature there is none. `luns`: the ids of the san's disks
-    by their names.
+    """Form a cluster of all nodes except `spares`, once all are connected to the coordinator.
+
+    No cluster is formed if no node has the Failover Clustering feature. `luns` maps LUN names to
+    disk ids.
     """
     await _until_heard(api, tuple(topology.nodes))
     nodes = [node for node in topology.members if node not in spares]
     if not nodes:
-        return note(f"{topology.name}: no cluster is formed: its nodes have to be set up first")
+        return note(f"{topology.name}: no cluster formed: its nodes must be set up first")
     note(f"{topology.name}: forming the cluster of {', '.join(nodes)}")
     await api.post("/cluster", {**wish(topology, state_dir, luns), "nodes": nodes})
     if topology.properties:
@@ -134,7 +135,7 @@ async def form(
 
 
 def wish(topology: Topology, state_dir: Path, luns: Mapping[str, str] = NO_LUNS) -> dict[str, Any]:
-    """What is asked of the API when the lab's cluster forms."""
+    """Return the body of the API request that creates the cluster."""
     timing, quorum = topology.clocks, topology.quorum
     asked: dict[str, Any] = {
         "name": topology.name,
@@ -158,19 +159,18 @@ def wish(topology: Topology, state_dir: Path, luns: Mapping[str, str] = NO_LUNS)
 
 
 async def _until_heard(api: Client, nodes: Sequence[str]) -> None:
-    """An agent is ready before it has found its coordinator, which may not have its term yet."""
-    give_up_at = asyncio.get_running_loop().time() + HEARD_WITHIN_S
-    while True:
+    """Wait until a coordinator leads and all `nodes` are connected to it.
+
+    An agent reports ready before it has found the coordinator, which may not have a term yet.
+    """
+    missing: list[str] = []
+    async for _ in Poll(HEARD_WITHIN_S, LOOK_EVERY_S):
         status = await api.get("/status")
         missing = [node for node in nodes if node not in (status.get("available") or ())]
         if not missing and status["leader"] is not None:
             return
-        if asyncio.get_running_loop().time() >= give_up_at:
-            lacks = f"hear {', '.join(missing)}" if missing else "lead"
-            raise LabError(
-                f"the coordinator does not {lacks} after {HEARD_WITHIN_S:g} s: see the logs"
-            )
-        await asyncio.sleep(LOOK_EVERY_S)
+    problem = f"has no connection from {', '.join(missing)}" if missing else "is not the leader"
+    raise LabError(f"the coordinator {problem} after {HEARD_WITHIN_S:g} s: see the logs")
 
 
 async def create_vms(api: Client, topology: Topology, note: Note) -> None:
@@ -192,17 +192,17 @@ async def create_vms(api: Client, topology: Topology, note: Note) -> None:
 
 
 async def until_online(api: Client, vm: str, within_s: float = ONLINE_WITHIN_S) -> None:
-    give_up_at = asyncio.get_running_loop().time() + within_s
-    while (row := await api.get(f"/vms/{vm}"))["state"] != "Online":
-        if row["state"] == "Failed":
-            raise LabError(f"VM {vm} did not start: hvlab events says why")
-        if asyncio.get_running_loop().time() >= give_up_at:
-            raise Inconclusive(f"VM {vm} is still {row['state']} after {within_s:g} s")
-        await asyncio.sleep(LOOK_EVERY_S)
+    async for _ in Poll(within_s, LOOK_EVERY_S):
+        state = (await api.get(f"/vms/{vm}"))["state"]
+        if state == "Online":
+            return
+        if state == "Failed":
+            raise LabError(f"VM {vm} did not start: see hvlab events for the cause")
+    raise Inconclusive(f"VM {vm} is still {state} after {within_s:g} s")
 
 
 async def state_of_node(api: Client, node: str) -> str:
-    """What the cluster makes of a node; Declined if it has none of that name."""
+    """Return the node's state. Raise Declined if the cluster has no such node."""
     for row in await api.get("/nodes"):
         if row["name"] == node:
             return str(row["state"])

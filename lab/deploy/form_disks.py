@@ -1,6 +1,5 @@
-"""Makes of a lab's LUNs what its topology says: disks of the cluster, and shared volumes."""
+"""Add a lab's LUNs to the cluster as disks and shared volumes, as the topology specifies."""
 
-import asyncio
 import contextlib
 from collections.abc import Callable, Mapping
 from functools import partial
@@ -9,6 +8,7 @@ from typing import Any
 from cli.errors import Declined
 from cli.io.client import Client
 from lab.errors import LabError
+from lab.polling import Poll
 from lab.topology.topology import Topology
 
 WITHIN_S = 30.0
@@ -18,7 +18,10 @@ LOOK_EVERY_S = 0.1
 async def add_disks(
     api: Client, topology: Topology, luns: Mapping[str, str], note: Callable[[str], None]
 ) -> None:
-    """`luns` are the ids of the LUNs by their names, as the san said them."""
+    """Add the topology's disks and volumes.
+
+    `luns` maps LUN names to the ids that the SAN reported.
+    """
     for lun in topology.san.luns if topology.san is not None else ():
         if lun.use == "available":
             continue
@@ -42,25 +45,21 @@ def _is_usable(disk: str, row: Mapping[str, Any]) -> bool:
 
 
 async def _asked(api: Client, path: str, body: dict[str, Any]) -> None:
-    """Nodes have just begun to look at their disks: what is refused is asked again for a while."""
-    give_up_at = asyncio.get_running_loop().time() + WITHIN_S
-    while True:
+    """POST, retrying refusals until the timeout: nodes may not have discovered their disks yet."""
+    async for _ in Poll(WITHIN_S, LOOK_EVERY_S):
         try:
             await api.post(path, body)
             return
-        except Declined:
-            if asyncio.get_running_loop().time() >= give_up_at:
-                raise
-        await asyncio.sleep(LOOK_EVERY_S)
+        except Declined as declined:
+            refusal = declined
+    raise refusal
 
 
 async def _until(api: Client, path: str, is_right: Callable[[Mapping[str, Any]], bool]) -> None:
-    give_up_at = asyncio.get_running_loop().time() + WITHIN_S
     rows: list[Mapping[str, Any]] = []
-    while asyncio.get_running_loop().time() < give_up_at:
+    async for _ in Poll(WITHIN_S, LOOK_EVERY_S):
         with contextlib.suppress(Declined):
             rows = await api.get(path)
             if any(is_right(row) for row in rows):
                 return
-        await asyncio.sleep(LOOK_EVERY_S)
-    raise LabError(f"a disk did not become what the topology says in {WITHIN_S:g} s: {rows}")
+    raise LabError(f"a disk did not reach the state in the topology within {WITHIN_S:g} s: {rows}")

@@ -1,4 +1,6 @@
-"""One start of a lab: which programs with which words, in which order, and what each said."""
+"""Build the command lines of a lab's processes, start them in order and record their ready
+lines.
+"""
 
 import asyncio
 import dataclasses
@@ -36,7 +38,7 @@ ROLE_NUMBERS = {"None": 0, "Cluster": 1, "ClusterAndClient": 3}
 
 @dataclass(frozen=True, slots=True)
 class Programs:
-    """How the programs are called. Tests put small ones of their own here."""
+    """The command that starts each program. Tests substitute small programs."""
 
     agent: tuple[str, ...] = (sys.executable, "-m", "agent")
     coordinator: tuple[str, ...] = (sys.executable, "-m", "coordinator")
@@ -52,11 +54,11 @@ class Programs:
         control: Sequence[Mapping[str, str]],
         storage: Sequence[str] = (),
     ) -> tuple[str, ...]:
-        """`control` has ADDR:PORT by network, of each coordinator; only shared networks are told.
-        `storage` are the words about the san.
+        """Return the command line of a node's agent.
 
-        All coordinators on one network come before the next network: the one that leads is found
-        sooner so.
+        `control` maps network to ADDR:PORT for each coordinator; only networks that the node shares
+        are passed. Addresses are ordered by network, then by coordinator, which finds the leader
+        sooner. `storage` holds the SAN options.
         """
         addresses = layout.nodes[node]
         return (
@@ -101,8 +103,10 @@ class Programs:
         etcd: Sequence[str] = (),
         vms: Mapping[str, "relay_plan.VmNetwork"] | None = None,
     ) -> tuple[str, ...]:
-        """`etcd` are the endpoints of the store; without any, it is a file in `state_dir`. `vms`:
-        by network, where VMs have their addresses if not among those of hosts.
+        """Return the command line of a coordinator.
+
+        `etcd` lists the store's endpoints; if empty, the store is a file in `state_dir`. `vms`
+        gives, by network, the VM subnet where it differs from the hosts'.
         """
         metrics = topology.metrics()
         networks = {
@@ -144,7 +148,7 @@ def _each(option: str, values: Any) -> tuple[str, ...]:
 
 
 class Launch:
-    """One start of a lab. What it has started so far is in lab.json from the first moment on."""
+    """One start of a lab. Each process is recorded in lab.json as soon as it is spawned."""
 
     def __init__(
         self,
@@ -177,7 +181,7 @@ class Launch:
         chap = san_launching.write_chap(self.topology, self.folder / "chap.json")
         san = await self._san(chap) if self.topology.san is not None else None
         coordinators = await self._coordinators(urls)
-        if relay is not None:  # it has started beside them; agents reach everybody through it
+        if relay is not None:  # started in parallel; agents need it to reach their peers
             await ready(relay, self.ready_within_s)
         begun = [
             self._agent(
@@ -197,14 +201,14 @@ class Launch:
         return self.record
 
     async def _all_ready(self, begun: Sequence[Started]) -> list[dict[str, Any]]:
-        """Their ready lines; if several fail, the first of them says why."""
+        """Wait for all ready lines. If several processes fail, raise the first error."""
         try:
             async with asyncio.TaskGroup() as group:
                 waits = [
                     group.create_task(ready(started, self.ready_within_s)) for started in begun
                 ]
         except BaseExceptionGroup as several:
-            # Not `except*`: Pythons before 3.11.4 wrap what is raised there into another group.
+            # Not `except*`: before Python 3.11.4 it wraps a raised exception in another group.
             failed, others = several.split(StartFailed)
             if failed is None or others is not None:
                 raise
@@ -212,7 +216,7 @@ class Launch:
         return [wait.result() for wait in waits]
 
     def _relay(self) -> Started | None:
-        """What shaped networks go through, and clients of VMs; None where there are neither."""
+        """Start the relay if the lab has shaped networks or VM clients; otherwise return None."""
         layout = self.layout
         doors, vms = relay_plan.doors_of(layout), tuple(layout.vms.values())
         networks, path = layout.relayed, None
@@ -228,7 +232,7 @@ class Launch:
         return started
 
     async def _etcd(self) -> tuple[str, ...]:
-        """Its members, once each of them knows a leader; where they are asked."""
+        """Start etcd, wait until every member has a leader, and return the client URLs."""
         everybody = etcd.members(len(ETCD_MEMBERS), self.layout.loop)
         stores = []
         for member in everybody:
@@ -253,7 +257,7 @@ class Launch:
         return tuple(store.url for store in stores)
 
     async def _san(self, chap: Sequence[str]) -> SanRecord:
-        """The san, once it listens on all its portals."""
+        """Start the SAN and wait until it listens on all portals."""
         state_dir = self.folder / SAN
         state_dir.mkdir(mode=0o700)
         wanted = san_launching.portals_wanted(self.layout)
@@ -277,7 +281,7 @@ class Launch:
         self._write(sans=(record,))
         said = await ready(started, self.ready_within_s)
         portals = san_launching.check_portals(said, wanted)
-        # From now on it is where the agents know it, also after a restart.
+        # Pin the ports so that agents find the SAN after a restart.
         known = dataclasses.replace(record, portals=portals, argv=argv(portals), ready=said)
         self._write(sans=(known,))
         return known
@@ -318,7 +322,7 @@ class Launch:
     def _known(
         self, record: CoordinatorRecord, said: dict[str, Any], urls: Sequence[str]
     ) -> CoordinatorRecord:
-        """The record of a coordinator that is ready, with the ports that it was given."""
+        """Return the record of a ready coordinator, with the ports that it bound."""
         try:
             control, api = tuple(map(str, said["control"])), str(said["api"])
         except (KeyError, TypeError) as exc:
@@ -326,7 +330,7 @@ class Launch:
         wanted = sorted(map(self.layout.listens_at, record.addresses.values()))
         if sorted(map(_host, control)) != wanted:
             raise StartFailed(f"the coordinator listens on {control}, not on {wanted}")
-        # From now on it is where the agents know it, also after a restart.
+        # Pin the ports so that agents find the coordinator after a restart.
         again = self.programs.coordinator_argv(
             self.topology,
             record.name,
@@ -339,7 +343,7 @@ class Launch:
         return dataclasses.replace(record, control=control, argv=again, ready=said)
 
     def _control(self, coordinator: CoordinatorRecord) -> dict[str, str]:
-        """By network where agents reach it, as ADDR:PORT."""
+        """Return the ADDR:PORT at which agents reach the coordinator, by network."""
         ports = dict(at.rsplit(":", 1) for at in coordinator.control)
         return {
             net: f"{address}:{ports[self.layout.listens_at(address)]}"

@@ -1,4 +1,4 @@
-"""Which of a lab's coordinators leads: each is asked, since every one of them may have gone."""
+"""Find a lab's leading coordinator. All are queried in parallel, since any of them may be down."""
 
 import asyncio
 import contextlib
@@ -7,6 +7,7 @@ from cli.errors import ShellError
 from cli.io.client import Client
 from lab.errors import LabError
 from lab.home import CoordinatorRecord, LabRecord
+from lab.polling import Poll
 from lab.process.procfs import runs
 
 ASK_S = 1.0
@@ -16,13 +17,16 @@ LOOK_EVERY_S = 0.1
 
 
 async def leader(record: LabRecord) -> CoordinatorRecord | None:
-    """The coordinator that says of itself that it leads; None while none does."""
+    """Return the coordinator that reports itself as leader, or None.
+
+    A sole coordinator is returned without a query.
+    """
     if len(record.coordinators) == 1:
         return record.coordinators[0]
     living = [one for one in record.coordinators if runs(one.process) and one.ready]
     asking = [asyncio.ensure_future(_says_it_leads(one)) for one in living]
     try:
-        for answer in asyncio.as_completed(asking):  # one that is frozen keeps nobody waiting
+        for answer in asyncio.as_completed(asking):  # a paused one does not delay the others
             if (found := await answer) is not None:
                 return found
     finally:
@@ -42,25 +46,23 @@ async def _says_it_leads(coordinator: CoordinatorRecord) -> CoordinatorRecord | 
 
 
 async def led_by(record: LabRecord, within_s: float = LED_WITHIN_S) -> CoordinatorRecord:
-    """The coordinator that leads, once one does."""
-    give_up_at = asyncio.get_running_loop().time() + within_s
-    while (found := await leader(record)) is None:
-        if asyncio.get_running_loop().time() >= give_up_at:
-            names = ", ".join(one.name for one in record.coordinators)
-            raise LabError(f"none of {names} leads after {within_s:g} s: see hvlab logs")
-        await asyncio.sleep(LOOK_EVERY_S)
-    return found
+    """Wait for a leader and return it. Raise LabError on timeout."""
+    async for _ in Poll(within_s, LOOK_EVERY_S):
+        if (found := await leader(record)) is not None:
+            return found
+    names = ", ".join(one.name for one in record.coordinators)
+    raise LabError(f"no leader among {names} after {within_s:g} s: see hvlab logs")
 
 
 async def leading_api(record: LabRecord) -> str:
-    """The URL of the API to ask: that of the leader, where there are several coordinators."""
+    """Return the lab's API URL: the leader's, if there are several coordinators."""
     if len(record.coordinators) <= 1:
         return record.api
     return str((await led_by(record)).ready["api"])
 
 
 async def any_api(record: LabRecord) -> str:
-    """The leader's, or that of one that follows: it still shows what there is."""
+    """Return the leader's API URL, or else a follower's, which still serves reads."""
     with contextlib.suppress(LabError):
         return str((await led_by(record, FOLLOWED_AFTER_S)).ready["api"])
     living = [one for one in record.coordinators if runs(one.process) and one.ready]

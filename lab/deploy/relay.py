@@ -1,4 +1,4 @@
-"""With which words a lab's relay is started, and what is kept of it."""
+"""The command line and lab.json record of a lab's relay."""
 
 import dataclasses
 import json
@@ -18,7 +18,11 @@ def relay_argv(
     doors: Path | None = None,
     vms: Iterable[VmNetwork] = (),
 ) -> tuple[str, ...]:
-    """Behind `doors`, with clients of `vms`; without any, in the switch of the fabric netns."""
+    """Return the relay's command line.
+
+    `listeners` is the file of addresses to listen on; without it, the relay runs in the switch of
+    the netns fabric. `vms` lists the networks on which it serves clients of VMs.
+    """
     where = ("--switch",) if doors is None else ("--doors", str(doors))
     return (
         *program,
@@ -32,7 +36,7 @@ def relay_argv(
 def relay_record(
     started: Started, argv: tuple[str, ...], networks: Iterable[str], namespace: str = ""
 ) -> RelayRecord:
-    """`networks`: those that go through it."""
+    """Return the relay's record. `networks` are the networks that pass through it."""
     return RelayRecord(
         name=RELAY,
         pid=started.process.pid,

@@ -1,4 +1,4 @@
-"""With which words a lab's san is started, and what its agents are told of it."""
+"""Command-line options for a lab's SAN and for the agents that use it."""
 
 import json
 from collections.abc import Sequence
@@ -12,7 +12,7 @@ from lab.topology.san import SAN
 from lab.topology.topology import Topology
 
 NAMING = "iqn.2026-01.hvlab"
-"""The authority of all names of targets and initiators: a month, and the domain turned round."""
+"""The IQN prefix of all targets and initiators: a month and the reversed domain name."""
 
 
 def target_name(topology: Topology) -> str:
@@ -24,21 +24,24 @@ def initiator_name(topology: Topology, node: str) -> str:
 
 
 def lun_ids(topology: Topology) -> dict[str, str]:
-    """As the san gives them to its LUNs, by their names: they follow from names alone."""
-    from san.io.program import unit_id  # loads all of the san, which most starts need not
+    """Return the ids that the SAN assigns to its LUNs, by name.
+
+    They derive from the names alone.
+    """
+    from san.io.program import unit_id  # slow import that most starts do not need
 
     luns = topology.san.luns if topology.san is not None else ()
     return {lun.name: unit_id(target_name(topology), lun.name) for lun in luns}
 
 
 def write_chap(topology: Topology, path: Path) -> tuple[str, ...]:
-    """The option that names the file with what initiators prove who they are with; none if they
-    need not.
+    """Write the CHAP credentials to `path` and return the option that names it; empty without
+    CHAP.
     """
     if topology.san is None or topology.san.chap is None:
         return ()
     chap = topology.san.chap
-    path.touch(mode=0o600)  # before the secret is in it
+    path.touch(mode=0o600)  # restrict access before writing the secret
     path.write_text(json.dumps({"name": chap.name, "secret": chap.secret}), encoding="utf-8")
     return ("--chap-file", str(path))
 
@@ -61,27 +64,30 @@ def portals_wanted(layout: Layout) -> tuple[str, ...]:
 
 
 def check_portals(said: dict[str, Any], wanted: Sequence[str]) -> tuple[str, ...]:
-    """Where the san listens, by its ready line: on the addresses that it was given."""
+    """Return the portals in the SAN's ready line.
+
+    Raise StartFailed if their addresses are wrong.
+    """
     try:
         portals = tuple(map(str, said["portals"]))
     except (KeyError, TypeError) as exc:
-        raise StartFailed(f"the san's ready line lacks {exc}") from exc
+        raise StartFailed(f"the SAN's ready line lacks {exc}") from exc
     if [at.rpartition(":")[0] for at in portals] != [at.rpartition(":")[0] for at in wanted]:
-        raise StartFailed(f"the san listens on {list(portals)}, not on {list(wanted)}")
+        raise StartFailed(f"the SAN listens on {list(portals)}, not on {list(wanted)}")
     return portals
 
 
 def agent_options(
     topology: Topology, layout: Layout, node: str, san: SanRecord | None, chap: Sequence[str]
 ) -> tuple[str, ...]:
-    """What `node` is told of the san that runs; nothing where there is none."""
+    """Return the agent's options for the running SAN; empty if there is none."""
     return () if san is None else initiator_options(topology, layout, node, san.portals, chap)
 
 
 def initiator_options(
     topology: Topology, layout: Layout, node: str, portals: Sequence[str], chap: Sequence[str]
 ) -> tuple[str, ...]:
-    """How `node` reaches the disks: by all portals on networks that it is on."""
+    """Return the iSCSI options of `node`, with every portal on a network that it is attached to."""
     if topology.san is None:
         return ()
     ports = dict(at.rsplit(":", 1) for at in portals)

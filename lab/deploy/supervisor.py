@@ -1,7 +1,7 @@
-"""A lab as processes: one for each node and one for the coordinator, started, hurt and ended.
+"""Start, signal, kill, restart and stop the processes of a lab.
 
-The launcher may go as soon as the lab is up; every later command finds the processes by
-lab.json, and touches only what still is the very process that was started.
+The launcher may exit once the lab is up. Later commands find the processes in lab.json and act only
+on those whose pid and start time still match.
 """
 
 import dataclasses
@@ -47,10 +47,10 @@ async def start_lab(
     ready_within_s: float = READY_WITHIN_S,
     allowed: Callable[[], None] = lambda: None,
 ) -> LabRecord:
-    """Start all programs of a lab and wait until each is ready; the cluster is not formed yet.
+    """Start all processes of a lab and wait until each is ready. Does not form the cluster.
 
-    A start that fails, or is cancelled, ends what it started and leaves only the logs. `allowed` is
-    called once nothing speaks against the start any more.
+    A failed or cancelled start stops what it started and leaves only the logs. `on_checked` is
+    called once all preconditions have passed.
     """
     if refusal := check_machine(topology, machine_memory_bytes()):
         raise LabError(refusal)
@@ -76,16 +76,16 @@ async def start_lab(
 
 
 async def _clear_stale(home: Home, name: str) -> None:
-    """End what is left of a lab of that name whose own programs are all gone."""
+    """Kill the leftover processes of a lab of that name whose programs have all exited."""
     record = read_record(home.folder(name))
     if record and record.boot_id == boot_id() and not record.is_running():
         await kill(record.processes)
 
 
 async def stop_lab(record: LabRecord, *, timeout_s: float = END_PATIENCE_S) -> None:
-    """End every process of the lab, then remove its folder; a stale lab is only cleared away."""
+    """Stop every process of the lab and remove its directory. A stale lab is only removed."""
     record = read_record(record.state_dir) or record
-    if record.boot_id == boot_id() and record.fabric != COMPOSE:  # whom their engine ends
+    if record.boot_id == boot_id() and record.fabric != COMPOSE:  # the engine stops containers
         await end(record.processes, timeout_s)
     home = Home.of(record)
     FABRICS[record.fabric]().give_back(home, record.name)
@@ -95,40 +95,40 @@ async def stop_lab(record: LabRecord, *, timeout_s: float = END_PATIENCE_S) -> N
 def signal_node(
     record: LabRecord, node: str, sig: signal.Signals, *, whole: bool
 ) -> tuple[Process, ...]:
-    """Send `sig` to the agent of `node`, and if `whole` to all that it started; who got it.
+    """Send `sig` to the node's agent, and with `whole` to its descendants. Return the recipients.
 
-    To end a node for good, use `kill_node`, which also waits.
+    To kill a node, use `kill_node`, which also waits for it to exit.
     """
     agent = record.node(node).process
     reached = [agent] if send(agent, sig) else []
     members = set(family(agent)) if whole else set()
     told: set[Process] = set()
-    while new := members - told:  # until nobody is left who was started meanwhile
+    while new := members - told:  # repeat for processes that were forked meanwhile
         reached += [member for member in new if send(member, sig)]
         told |= new
         members = set(family(agent))
     if not reached:
-        raise LabError(f"{node} does not run: restart it first")
+        raise LabError(f"{node} is not running: restart it first")
     return tuple(reached)
 
 
 async def kill_node(record: LabRecord, node: str) -> tuple[Process, ...]:
-    """SIGKILL the agent, its warm parent and its workers, and wait until they are gone."""
+    """SIGKILL the agent, its fork server and its workers, and wait until they exit."""
     return await _kill_program(record.node(node))
 
 
 async def kill_store(record: LabRecord, name: str) -> tuple[Process, ...]:
-    """SIGKILL one member of the lab's etcd and wait until it is gone."""
+    """SIGKILL one etcd member and wait until it exits."""
     return await _kill_program(record.store(name))
 
 
 async def kill_san(record: LabRecord) -> tuple[Process, ...]:
-    """SIGKILL the san and wait until it is gone: what was not on stable storage may be lost."""
+    """SIGKILL the SAN and wait until it exits. Unflushed writes may be lost."""
     return await _kill_program(record.san)
 
 
 async def kill_coordinator(record: LabRecord, name: str = COORDINATOR) -> tuple[Process, ...]:
-    """SIGKILL the coordinator and wait until it is gone."""
+    """SIGKILL the coordinator and wait until it exits."""
     return await _kill_program(record.coordinator(name))
 
 
@@ -137,14 +137,14 @@ async def _kill_program(
 ) -> tuple[Process, ...]:
     killed = await kill([program.process])
     if not killed:
-        raise LabError(f"{program.name} does not run: there is nothing to kill")
+        raise LabError(f"{program.name} is not running: there is nothing to kill")
     return killed
 
 
 async def restart_node(
     record: LabRecord, node: str, *, ready_within_s: float = READY_WITHIN_S
 ) -> LabRecord:
-    """Start the agent of a node that has ended, with its old state folder; the new record."""
+    """Restart a stopped agent with its state directory. Return the updated lab record."""
 
     def note(life: NodeRecord) -> LabRecord:
         def change(now: LabRecord) -> LabRecord:
@@ -160,7 +160,7 @@ async def restart_node(
 async def restart_coordinator(
     record: LabRecord, name: str = COORDINATOR, *, ready_within_s: float = READY_WITHIN_S
 ) -> LabRecord:
-    """Start a coordinator that has ended, on its old ports with its old store; the new record."""
+    """Restart a stopped coordinator with its ports and store. Return the updated lab record."""
 
     def note(life: CoordinatorRecord) -> LabRecord:
         def change(now: LabRecord) -> LabRecord:
@@ -176,7 +176,7 @@ async def restart_coordinator(
 async def restart_store(
     record: LabRecord, name: str, *, ready_within_s: float = READY_WITHIN_S
 ) -> LabRecord:
-    """Start a member of etcd that has ended, with its old data; the new record."""
+    """Restart a stopped etcd member with its data. Return the updated lab record."""
 
     def note(life: StoreRecord) -> LabRecord:
         def change(now: LabRecord) -> LabRecord:
@@ -190,7 +190,7 @@ async def restart_store(
 
 
 async def restart_san(record: LabRecord, *, ready_within_s: float = READY_WITHIN_S) -> LabRecord:
-    """Start a san that has ended, on its old ports with its old LUNs; the new record."""
+    """Restart a stopped SAN with its ports and LUNs. Return the updated lab record."""
 
     def note(life: SanRecord) -> LabRecord:
         return update_record(record, lambda now: dataclasses.replace(now, sans=(life,)))
@@ -202,13 +202,15 @@ async def restart_san(record: LabRecord, *, ready_within_s: float = READY_WITHIN
 async def _again(
     record: LabRecord, old: Program, note: Callable[[Program], LabRecord], within_s: float
 ) -> LabRecord:
-    """A new life for a program whose old one has ended, with all that it had started."""
+    """Restart a program that has exited, after killing any of its remaining descendants."""
     with locked(record.state_dir / f"{old.name}.lock", wait=False) as mine:
         if not mine:
             raise LabError(f"{old.name} is being restarted by another command: wait for it")
         if runs(old.process):
-            raise LabError(f"{old.name} still runs as pid {old.pid}: kill it before a restart")
-        await kill([old.process])  # workers end with their agent; this makes it certain
+            raise LabError(
+                f"{old.name} is still running as pid {old.pid}: kill it before a restart"
+            )
+        await kill([old.process])  # workers exit with their agent; make sure of it
         log, is_ours = record.log_path(old.name), not isinstance(old, StoreRecord)
         started = spawn(old.name, old.argv, log, says_ready=is_ours, namespace=old.namespace)
         process = started.process

@@ -1,10 +1,9 @@
-"""The loopback fabric: an address of 127/8 for each node and network, without any privilege.
+"""The loopback fabric: one address in 127/8 for each node and network. Needs no privileges.
 
-A lab takes a second octet for itself, so 127.A.NET.HOST is a NIC: network NET of the topology
-(from 1), node HOST (from 1), or the first coordinator as host 250, the next as 249, or the san as
-host 240. VMs that answer clients are at 127.A.(100 + NET).HOST. Labs run side by side. On a network
-where something is to happen these addresses belong to the lab's relay, and the programs are behind
-it.
+Each lab reserves a second octet A, so labs can run side by side. A NIC is 127.A.NET.HOST, where NET
+and HOST number the topology's networks and nodes from 1. Coordinators are hosts 250, 249 and so on,
+and the SAN is host 240. VMs that serve clients are at 127.A.(100 + NET).HOST. On a relayed network
+the relay owns these addresses and forwards to the programs.
 """
 
 import dataclasses
@@ -24,11 +23,13 @@ FIRST_OCTET, LAST_OCTET = 10, 250
 COORDINATOR_HOST = 250
 SAN_HOST = 240
 VMS_BEHIND = 100
-"""VMs on network NET have addresses as if they were on network 100 + NET."""
+"""VMs on network NET use the subnet of network 100 + NET."""
 
 
 def lay_out(topology: Topology, octet: int, ports: Ports) -> Layout:
-    """The addresses of a lab whose second octet is `octet`. Nothing is made or tested."""
+    """Compute the addresses of a lab with second octet `octet`, without creating or probing
+    anything.
+    """
     subnets = {name: f"127.{octet}.{net}" for net, name in enumerate(topology.networks, start=1)}
     nodes = {
         node: {name: f"{subnets[name]}.{host}" for name in topology.networks_of(node)}
@@ -57,8 +58,9 @@ def lay_out(topology: Topology, octet: int, ports: Ports) -> Layout:
 
 
 def _vm_networks(topology: Topology, layout: Layout) -> dict[str, VmNetwork]:
-    """Where nodes have virtual switches the relay is there for the clients of VMs. These are where
-    the first coordinator on a network is, as on other fabrics.
+    """Return the relay's VM networks if any node has a virtual switch.
+
+    As on other fabrics, clients of VMs use the address of the network's first coordinator.
     """
     if not any(node.switches for node in topology.nodes.values()):
         return {}
@@ -72,7 +74,9 @@ def _vm_networks(topology: Topology, layout: Layout) -> dict[str, VmNetwork]:
 
 
 def _known(ports: Ports) -> Ports:
-    """The relay listens before the programs do, so no port but the API's can be the kernel's."""
+    """Replace port 0 with the default, except for the API: the relay listens before the programs
+    do.
+    """
     chosen = {
         name: port or getattr(USUAL_PORTS, name)
         for name, port in dataclasses.asdict(ports).items()
@@ -83,7 +87,7 @@ def _known(ports: Ports) -> Ports:
 
 @dataclass(frozen=True, slots=True)
 class Loopback:
-    """Gives each lab a part of 127/8 of its own."""
+    """A fabric that gives each lab a /16 within 127/8."""
 
     ports: Ports = USUAL_PORTS
     name: str = "loopback"
@@ -92,7 +96,7 @@ class Loopback:
         return remarks(topology)
 
     def take(self, topology: Topology, home: Home) -> Layout:
-        """Choose a second octet that no lab of this home has and on which every port is free."""
+        """Reserve a second octet that no lab of this home uses and on which every port is free."""
         folder = home.root / "octets"
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         busy: set[str] = set()
@@ -112,7 +116,7 @@ class Loopback:
                 f"in use on every address of 127/8: {', '.join(sorted(busy))}: end the program "
                 "that listens there on all addresses"
             )
-        raise LabError("every second octet of 127/8 belongs to a lab: end one with hvlab down")
+        raise LabError("every second octet of 127/8 is used by a lab: stop one with hvlab down")
 
     def give_back(self, home: Home, lab: str) -> None:
         with home.guarded():
@@ -121,19 +125,19 @@ class Loopback:
                     mark.unlink()
 
     def clear(self, home: Home) -> tuple[str, ...]:
-        """An octet is a name and no more: the next lab takes one that nobody needs any more."""
+        """Do nothing: a stale octet reservation is simply reused by the next lab."""
         return ()
 
 
 def _octets(seed: str) -> Iterator[int]:
-    """All second octets, beginning where `seed` says, so that labs of two homes rarely meet."""
+    """Yield all second octets from an offset derived from `seed`, so that homes rarely collide."""
     count = LAST_OCTET - FIRST_OCTET + 1
     start = zlib.crc32(seed.encode())
     return (FIRST_OCTET + (start + offset) % count for offset in range(count))
 
 
 def _in_use(home: Home, lab: str, mine: str) -> bool:
-    """Whether the lab that marked an octet still needs it; a start by the same name does not."""
+    """Return whether `lab` still needs its octet. It does not if it is the lab being started."""
     if lab == mine:
         return False
     try:
@@ -165,11 +169,11 @@ def _sockets(layout: Layout) -> Iterator[tuple[str, str, int]]:
 
 
 def first_in_use(wanted: Iterable[tuple[str, str, int]]) -> str | None:
-    """The first of `wanted` (UDP or TCP, address, port) that is taken, as `TCP port 6600`."""
+    """Return the first (protocol, address, port) that is in use, as in `TCP port 6600`."""
     for kind, address, port in wanted:
         transport = socket.SOCK_DGRAM if kind == "UDP" else socket.SOCK_STREAM
         with socket.socket(socket.AF_INET, transport) as probe:
-            if kind == "TCP":  # connections of an ended lab may linger; listeners still collide
+            if kind == "TCP":  # ignore lingering connections; listeners still collide
                 probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             try:
                 probe.bind((address, port))

@@ -1,4 +1,4 @@
-"""Which fabrics there are, by the name that `hvlab up --fabric` takes and lab.json keeps."""
+"""The available fabrics, by the name used in `hvlab up --fabric` and lab.json."""
 
 from collections.abc import Callable, Mapping
 from types import MappingProxyType

@@ -1,16 +1,14 @@
-"""The nursery: for each of a lab's programs a process that has imported all of it, and is forked
-for each that is wanted.
+"""A fork server that starts agents and coordinators from pre-imported processes.
 
-To import itself takes a program a hundred times longer than to be forked: so a lab of sixteen nodes
-starts nearly as fast as one of two, and the second lab of a process much faster than the first. Who
-is forked is a process like any other: `ps` shows the words with which it would have been started
-alone. Both processes import at the same time what only one of them needs, and each takes orders on
-a socket of its own:
+Forking is about a hundred times faster than importing a program. A lab of sixteen nodes therefore
+starts nearly as fast as one of two, and a launcher's second lab starts much faster than its first.
+A forked child is an ordinary process: `ps` shows the command line of a direct start.
 
-```text
-launcher -> nursery   [word, ...], with the descriptors of a log and of the pipe for the ready line
-nursery -> launcher   the pid
-```
+There is one server process per program. They import their own modules in parallel, and each takes
+requests on a dedicated socket:
+
+    launcher -> server   argv as JSON, with the descriptors of the log and the ready pipe
+    server -> launcher   the pid
 """
 
 import contextlib
@@ -30,14 +28,14 @@ from lab.process.skip_ca_certs import unread
 
 PROGRAMS = ("coordinator", "agent")
 SHARED = ("protocol.messages", "protocol.io.link")
-"""What both take long to import."""
+"""Slow imports that both programs need."""
 
 WORDS_BYTES_MAX = 64 * 1024
 SHOWN_BYTES_MAX = 8 * 1024
 
 
 class Nursery:
-    """The launcher's end of it."""
+    """The launcher's handle on the fork server."""
 
     def __init__(self) -> None:
         self._links = dict[str, socket.socket]()
@@ -47,7 +45,7 @@ class Nursery:
                 pair = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
                 self._links[program] = pair[0]
                 theirs.append(opened.enter_context(pair[1]).fileno())
-            # The last word only makes room for the words that programs are shown by.
+            # The last argument reserves space for the children's process titles.
             words = (*map(str, theirs), " " * SHOWN_BYTES_MAX)
             self._process = subprocess.Popen(
                 [sys.executable, "-m", "lab.process.fork_server", *words],
@@ -61,7 +59,7 @@ class Nursery:
             )
 
     def fork(self, argv: Sequence[str], log: int, ready: int) -> int | None:
-        """The pid of the program; None if the nursery is gone. Waits until it has imported it."""
+        """Fork the program once it is imported. Return its pid, or None if the server is gone."""
         link = self._links[argv[2]]
         try:
             socket.send_fds(link, [json.dumps(argv).encode()], [log, ready])
@@ -70,7 +68,7 @@ class Nursery:
             return None
 
     def close(self) -> None:
-        """End it; whoever was forked lives on, in a session of its own."""
+        """Kill the server. Its children have their own sessions and keep running."""
         with contextlib.suppress(ProcessLookupError):
             os.killpg(self._process.pid, signal.SIGKILL)
         self._process.wait()
@@ -79,13 +77,13 @@ class Nursery:
 
 
 _open: list[Nursery] = []
-"""That of this launcher, if it has one."""
+"""This launcher's fork server, if one is running."""
 
 
 @contextlib.contextmanager
 def nursery() -> Iterator[None]:
-    """While this is open programs are forked, instead of started alone."""
-    if _open:  # whoever opened it closes it
+    """Start programs through the fork server while the context is open. Reentrant."""
+    if _open:  # the outermost context closes it
         yield
         return
     _open.append(Nursery())
@@ -96,21 +94,24 @@ def nursery() -> Iterator[None]:
 
 
 def forked(argv: Sequence[str], log: int, ready: int) -> int | None:
-    """The pid of the program `argv`, with its output in `log`; None where it must start alone."""
+    """Fork `argv` with its output in `log`.
+
+    Return the pid, or None if it must be spawned directly.
+    """
     is_known = tuple(argv[:2]) == (sys.executable, "-m") and argv[2] in PROGRAMS
     return _open[0].fork(argv, log, ready) if is_known and _open else None
 
 
-# What follows runs in the nursery and its children.
+# The rest runs in the fork server and its children.
 
 
 def _serve(link: socket.socket) -> list[str]:
-    """Fork on request. Returns in each child, with its words; in the nursery never."""
+    """Fork on request. Return the argv in each child; never return in the server."""
     while True:
         order, descriptors, _, _ = socket.recv_fds(link, WORDS_BYTES_MAX, 2)
         if not order:
-            os._exit(0)  # the launcher is gone
-        # Not sooner: until now the launcher may have wanted to look at whoever ended at once.
+            os._exit(0)  # the launcher has exited
+        # Reap only now: the launcher may have needed to inspect a child that exited at once.
         with contextlib.suppress(ChildProcessError):
             while os.waitpid(-1, os.WNOHANG)[0]:
                 pass
@@ -129,7 +130,7 @@ def _serve(link: socket.socket) -> list[str]:
 
 
 def _show(argv: Sequence[str]) -> None:
-    """Have `ps` tell these words instead of the nursery's, where the kernel lets us."""
+    """Overwrite the command line that `ps` shows, if the kernel permits it."""
     fields = Path("/proc/self/stat").read_text(encoding="utf-8").rpartition(")")[2].split()
     begin, end = int(fields[45]), int(fields[46])  # arg_start and arg_end
     words = "\0".join(argv).encode()[: end - begin - 1]
@@ -139,7 +140,7 @@ def _show(argv: Sequence[str]) -> None:
 
 
 def _imported(program: str) -> Callable[[], int]:
-    """What a program does, with all that it needs."""
+    """Import `program` with its dependencies and return its main function."""
     if program == "agent":
         from agent import __main__ as agent
 
@@ -153,7 +154,7 @@ def _imported(program: str) -> Callable[[], int]:
 
 def main() -> int:
     links = [socket.socket(fileno=int(number)) for number in sys.argv[1 : 1 + len(PROGRAMS)]]
-    gc.disable()  # what is imported stays: looking for garbage in it would take a tenth of the time
+    gc.disable()  # imported objects stay alive; collecting would take a tenth of the time
     for name in SHARED:
         importlib.import_module(name)
     program, link = PROGRAMS[0], links[0]
@@ -163,7 +164,7 @@ def main() -> int:
         if other is not link:
             other.close()
     does = _imported(program)
-    gc.freeze()  # no collection shall copy the pages that all of them share
+    gc.freeze()  # keep the collector from causing copy-on-write of shared pages
     gc.enable()
     argv = _serve(link)
     _show(argv)

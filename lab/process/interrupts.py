@@ -1,4 +1,4 @@
-"""Ctrl-C and its like: what they end, and what goes on to its end all the same."""
+"""Handling of SIGINT, SIGTERM and SIGHUP, so that clean-up always runs and completes."""
 
 import contextlib
 import signal
@@ -9,14 +9,14 @@ ENDING_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 _depth = 0
 _before: dict[signal.Signals, Any] = {}
-"""Who was told of them before the first began that is not to be interrupted."""
+"""The signal handlers from before the outermost `uninterrupted` context."""
 
 
 @contextlib.contextmanager
 def uninterrupted() -> Iterator[None]:
-    """What is being ended is ended to its end: another Ctrl-C would only leave processes behind.
+    """Ignore termination signals during clean-up, where a second Ctrl-C would leak processes.
 
-    Several may be at it at a time, in any order: the last one lets the signals through again.
+    Contexts may overlap and exit in any order; the last one restores the handlers.
     """
     global _depth
     if not _depth:
@@ -32,7 +32,9 @@ def uninterrupted() -> Iterator[None]:
 
 @contextlib.contextmanager
 def ending_as_by_ctrl_c() -> Iterator[None]:
-    """Inside, whoever ends this process by another signal lets it clear away, too."""
+    """Raise KeyboardInterrupt on termination signals that have no handler, so that clean-up
+    runs.
+    """
     others = [sig for sig in ENDING_SIGNALS if signal.getsignal(sig) is signal.SIG_DFL]
     for sig in others:
         signal.signal(sig, _ended)
@@ -44,6 +46,6 @@ def ending_as_by_ctrl_c() -> Iterator[None]:
 
 
 def _ended(sig: int, frame: object) -> None:
-    """Once: `timeout` sends its signal to its child, and to all of its group."""
+    """Raise only once: `timeout` signals both its child and the whole process group."""
     signal.signal(sig, signal.SIG_IGN)
     raise KeyboardInterrupt

@@ -17,12 +17,12 @@ FREEZERS = {
     "": ("/sys/fs/cgroup", "cgroup.events", "frozen 1"),
     "freezer": ("/sys/fs/cgroup/freezer", "freezer.state", "FROZEN"),
 }
-"""By the controllers of a hierarchy, of either version: where a group says that it is frozen."""
+"""Mount point, file and marker of a frozen cgroup, by controller list (cgroup v2 and v1)."""
 
 
 @dataclass(frozen=True, slots=True)
 class Process:
-    """One life of one pid: the kernel gives pids out again, but never with the same start time."""
+    """A process identity. The kernel reuses pids, but never with the same start time."""
 
     pid: int
     start_time: int
@@ -31,7 +31,7 @@ class Process:
 
 @dataclass(frozen=True, slots=True)
 class Stat:
-    """What /proc/PID/stat says."""
+    """Selected fields of /proc/PID/stat."""
 
     process: Process
     state: str
@@ -61,18 +61,18 @@ def cpu_times() -> CpuTimes:
 
 
 def stat(pid: int) -> Stat | None:
-    """What the kernel knows of `pid`; None if it is gone."""
+    """Read /proc/PID/stat. Return None if the process is gone."""
     try:
         text = Path(f"/proc/{pid}/stat").read_text(encoding="utf-8", errors="replace")
     except OSError:
         return None
-    # The command's name stands in parentheses and may hold anything, parentheses included.
+    # The command name is in parentheses and may itself contain parentheses.
     fields = text.rpartition(")")[2].split()
     return Stat(Process(pid, int(fields[19])), fields[0], int(fields[1]), int(fields[3]))
 
 
 def waited_s(pid: int) -> float:
-    """How long its first thread could have run and got no processor; 0 where nobody counts it."""
+    """Return how long the main thread has waited on a run queue; 0 without scheduler statistics."""
     try:
         return int(Path(f"/proc/{pid}/schedstat").read_text(encoding="ascii").split()[1]) / 1e9
     except (OSError, ValueError, IndexError):
@@ -80,12 +80,12 @@ def waited_s(pid: int) -> float:
 
 
 def newest_pid() -> int:
-    """The last one that was given out: no other means that no process was started since."""
+    """Return the most recently allocated pid. If it is unchanged, no process has started since."""
     return int(Path("/proc/loadavg").read_text(encoding="ascii").split()[-1])
 
 
 def boot_id() -> str:
-    """Names this boot of the machine; start times of another boot mean nothing."""
+    """Return the kernel's boot id. Start times are comparable only within one boot."""
     return Path("/proc/sys/kernel/random/boot_id").read_text(encoding="ascii").strip()
 
 
@@ -96,14 +96,15 @@ def machine_memory_bytes() -> int:
 
 
 def runs(process: Process) -> bool:
-    """Whether that very process still runs; a zombie does not."""
+    """Return whether this exact process is running. A zombie is not."""
     now = stat(process.pid)
     return now is not None and now.process == process and now.state not in "ZX"
 
 
 def is_frozen(pid: int) -> bool:
-    """Whether its control group is, as that of a container that is paused: no signal tells of it,
-    and its state is that of one that waits.
+    """Return whether the process's cgroup is frozen, as in a paused container.
+
+    Freezing sends no signal, and the process state looks like an ordinary sleep.
     """
     with contextlib.suppress(OSError):
         for line in Path(f"/proc/{pid}/cgroup").read_text(encoding="utf-8").splitlines():
@@ -117,8 +118,11 @@ def is_frozen(pid: int) -> bool:
 
 
 def send(process: Process, sig: signal.Signals) -> bool:
-    """Send `sig` to that very process, never to a later one of its pid; False if it is gone."""
-    from protocol.io.kernel import pidfd_open, pidfd_send_signal  # loads what most need not
+    """Send `sig` through a pidfd, which is safe against pid reuse.
+
+    Return False if the process is gone.
+    """
+    from protocol.io.kernel import pidfd_open, pidfd_send_signal  # slow, rarely needed
 
     try:
         handle = pidfd_open(process.pid)
@@ -136,21 +140,21 @@ def send(process: Process, sig: signal.Signals) -> bool:
 
 
 def everybody() -> tuple[Stat, ...]:
-    """All processes of the machine, for whoever asks of more than one family."""
+    """Return a snapshot of all processes, for reuse across calls to `descendants`."""
     return tuple(_all())
 
 
 def family(*leaders: Process, among: Iterable[Stat] | None = None) -> tuple[Process, ...]:
-    """What `leaders` started that still runs, without themselves, also when they are gone.
+    """Return the running descendants of `leaders`, even if the leaders have exited.
 
-    A program of a lab leads a session of its own, which its children stay in when it dies and
-    they become somebody else's children; what left the session is found by its parents.
+    Each lab program is a session leader, and its children stay in the session when they are
+    reparented. Processes that left the session are found through their parents.
     """
     table = {entry.process.pid: entry for entry in (_all() if among is None else among)}
     ours = {
         leader.pid: leader
         for leader in leaders
-        # Else the pid is somebody else's now, and no session of ours can be left.
+        # Otherwise the pid was reused, so the leader's session no longer exists.
         if leader.pid not in table or table[leader.pid].process == leader
     }
     found: list[Process] = []

@@ -1,7 +1,7 @@
-"""Labs that end with the process that started them, or after it.
+"""Stop labs when the process that started them exits or dies.
 
-A keeper writes down which labs it starts, in a file that it has locked. The kernel unlocks the file
-when the keeper dies, however that happens: then the next one ends what it has left.
+A reaper lists its labs in a file that it holds locked. The kernel releases the lock when the
+process dies, and the next reaper then stops the orphaned labs.
 """
 
 import contextlib
@@ -18,24 +18,24 @@ from lab.process.interrupts import uninterrupted
 
 
 class Keeper:
-    """Whose labs are those with a line in the file `path`."""
+    """The owner of the labs listed in the file `path`."""
 
     def __init__(self, home: Home, path: Path) -> None:
         self._home, self._path = home, path
 
     def keep(self, lab: str) -> None:
-        """To be called before that lab is started."""
+        """Register a lab. Call this before starting it."""
         with self._path.open("a", encoding="utf-8") as file:
             file.write(f"{lab}\n")
 
     async def end(self) -> None:
-        """End each lab that is still there; nothing is left of any."""
+        """Stop and remove every registered lab that still exists."""
         for lab in self._path.read_text(encoding="utf-8").split():
-            with contextlib.suppress(LabError):  # what cannot be ended keeps no other one alive
+            with contextlib.suppress(LabError):  # one failure must not spare the other labs
                 folder = self._home.folder(lab)
                 if record := read_record(folder):
                     await stop_lab(record)
-                elif folder.exists():  # who started it was killed when there were only networks
+                elif folder.exists():  # the launcher was killed after creating only the networks
                     for fabric in FABRICS.values():
                         fabric().give_back(self._home, lab)
                     self._home.forget(lab)
@@ -46,14 +46,14 @@ class Keeper:
 
 @contextlib.contextmanager
 def keeping(home: Home) -> Iterator[Keeper]:
-    """A keeper, whose labs end with the context. First it ends those of keepers that have died."""
+    """Yield a reaper that stops its labs on exit. Orphaned labs are stopped first."""
     folder = _files(home)
     for ours in (home.root, folder):
         home.private(ours)
     run(clear(home))
     path = folder / secrets.token_hex(8)
     with contextlib.ExitStack() as stack:
-        with home.guarded():  # else `clear` could find the file before it is locked
+        with home.guarded():  # or `reap_orphans` could find the file before it is locked
             stack.enter_context(locked(path))
         keeper = Keeper(home, path)
         try:
@@ -64,7 +64,7 @@ def keeping(home: Home) -> Iterator[Keeper]:
 
 
 async def clear(home: Home) -> None:
-    """End the labs of keepers that have died."""
+    """Stop the labs of reapers that have died."""
     for path in _files(home).glob("*"):
         with contextlib.ExitStack() as stack:
             with home.guarded():

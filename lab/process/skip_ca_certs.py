@@ -1,5 +1,6 @@
-"""The certificates of all authorities. To read them takes a tenth of a second, and aiohttp does it
-while it is imported, although hardly anybody whom a lab speaks to shows one.
+"""Skip loading CA certificates while aiohttp is imported.
+
+Loading them takes about 0.1 s, and a lab rarely connects to a TLS server.
 """
 
 import contextlib
@@ -11,7 +12,10 @@ PLACE = "SSL_CERT_FILE"
 
 @contextlib.contextmanager
 def unread() -> Iterator[None]:
-    """Inside, aiohttp is imported without them: who wants some reads them by `ssl`."""
+    """Hide the CA certificates inside the context.
+
+    Code that needs them loads them through `ssl`.
+    """
     before = os.environ.get(PLACE)
     os.environ[PLACE] = os.devnull
     try:

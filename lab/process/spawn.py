@@ -1,4 +1,4 @@
-"""One process: started so that it outlives its launcher, awaited until ready, ended for sure."""
+"""Spawn a process that outlives its launcher, wait for its ready line, and terminate it."""
 
 import asyncio
 import contextlib
@@ -23,19 +23,19 @@ POLL_S = 0.01
 KILL_PATIENCE_S = 10.0
 
 _children: dict[int, "subprocess.Popen[bytes]"] = {}
-"""What this launcher started and has not yet reaped; a zombie would look like a process."""
+"""This launcher's unreaped children. A zombie would still appear in the process table."""
 
 
 @dataclass(frozen=True, slots=True)
 class Started:
-    """A process that runs, and the pipe on which it will say that it is ready."""
+    """A spawned process and the pipe on which it reports readiness."""
 
     name: str
     process: Process
     pipe: IO[bytes]
     log: Path
     log_from: int
-    """Where in its log this life of the program begins."""
+    """The log offset at which this run's output begins."""
 
 
 def spawn(
@@ -46,10 +46,10 @@ def spawn(
     says_ready: bool = True,
     namespace: str = "",
 ) -> Started:
-    """Start `argv --ready-fd N` in a session of its own, with its output in `log`, in the network
-    namespace of that name, if any.
+    """Start `argv --ready-fd N` in a new session, with its output in `log`.
 
-    A program that is not ours does not say when it is ready, and is called without the option.
+    `namespace` names the network namespace to run in, if any. Third-party programs send no ready
+    line; pass `reports_ready=False` to omit the option.
     """
     reader, writer = os.pipe()
     pipe = os.fdopen(reader, "rb", buffering=0)
@@ -87,7 +87,7 @@ def spawn(
 
 
 async def ready(started: Started, within_s: float) -> dict[str, Any]:
-    """What the program's ready line says; StartFailed if it ends, or stays silent, before that."""
+    """Return the parsed ready line. Raise StartFailed on exit, timeout or a malformed line."""
     try:
         async with asyncio.timeout(within_s):
             line = await _first_line(started.pipe)
@@ -98,17 +98,17 @@ async def ready(started: Started, within_s: float) -> dict[str, Any]:
             f"{started.name} was not ready within {within_s:g} s{_last_words(started)}"
         ) from None
     if not line:
-        raise StartFailed(f"{started.name} ended before it was ready{_last_words(started)}")
+        raise StartFailed(f"{started.name} exited before it was ready{_last_words(started)}")
     with contextlib.suppress(ValueError):
         word, _, rest = line.decode().partition(" ")
         said = json.loads(rest)
         if word == "ready" and isinstance(said, dict):
             return said
-    raise StartFailed(f"{started.name} said {line[:100]!r} where 'ready {{...}}' was due")
+    raise StartFailed(f"{started.name} sent {line[:100]!r} instead of 'ready {{...}}'")
 
 
 async def _first_line(pipe: IO[bytes]) -> bytes:
-    """What comes on `pipe` up to the end of a line, at most READY_LINE_BYTES_MAX; closes it."""
+    """Read until a newline, EOF or READY_LINE_BYTES_MAX bytes, then close `pipe`."""
     loop = asyncio.get_running_loop()
     os.set_blocking(pipe.fileno(), False)
     line, readable = b"", asyncio.Event()
@@ -120,7 +120,7 @@ async def _first_line(pipe: IO[bytes]) -> bytes:
             piece = pipe.read(READY_LINE_BYTES_MAX)
             if piece == b"":
                 break
-            line += piece or b""  # None: woken for nothing
+            line += piece or b""  # None: spurious wake-up
         return line
     finally:
         loop.remove_reader(pipe)
@@ -128,22 +128,22 @@ async def _first_line(pipe: IO[bytes]) -> bytes:
 
 
 def _last_words(started: Started) -> str:
-    """The last line that the program printed in this life, to go behind a sentence."""
+    """Return this run's last log line as a suffix for an error message."""
     with started.log.open("rb") as log:
         size = log.seek(0, os.SEEK_END)
         log.seek(max(started.log_from, size - LOG_TAIL_BYTES))
         lines = log.read().decode(errors="replace").split("\n")
     said = next((line.strip() for line in reversed(lines) if line.strip()), "")
-    return f": {said}" if said else " and said nothing"
+    return f": {said}" if said else " and printed nothing"
 
 
 async def end(leaders: Iterable[Process], timeout_s: float) -> None:
-    """End these programs: asked first, then killed, with all that they started and left behind."""
+    """Send SIGTERM to `leaders`, wait up to `timeout_s`, then kill them and their descendants."""
     leaders = list(leaders)
     for leader in leaders:
         send(leader, signal.SIGTERM)
     for process in (*leaders, *family(*leaders)):
-        send(process, signal.SIGCONT)  # a frozen process would not hear that it shall end
+        send(process, signal.SIGCONT)  # a stopped process cannot handle SIGTERM
     with contextlib.suppress(TimeoutError):
         async with asyncio.timeout(timeout_s):
             await _until_gone(leaders)
@@ -151,11 +151,11 @@ async def end(leaders: Iterable[Process], timeout_s: float) -> None:
 
 
 async def kill(leaders: Iterable[Process]) -> tuple[Process, ...]:
-    """Kill these programs and all that they started, and wait until they are gone."""
+    """Kill `leaders` and their descendants, wait until they exit, and return them."""
     leaders = list(leaders)
     killed: set[Process] = set()
     while True:
-        # The leaders first: a family whose head is gone grows only by what was in flight.
+        # Kill the leaders first, so that only forks already in flight can add descendants.
         alive = {leader for leader in leaders if send(leader, signal.SIGKILL)}
         alive |= {member for member in family(*leaders) if send(member, signal.SIGKILL)}
         killed |= alive
@@ -164,15 +164,16 @@ async def kill(leaders: Iterable[Process]) -> tuple[Process, ...]:
                 await _until_gone(alive)
         except TimeoutError:
             pids = ", ".join(str(process.pid) for process in alive if runs(process))
-            raise LabError(f"killed, but the kernel does not let go of pid {pids}") from None
+            raise LabError(f"pid {pids} did not exit after SIGKILL") from None
         if not alive:
             return tuple(killed)
 
 
 async def _until_gone(processes: Iterable[Process]) -> None:
-    """Wait until none of them runs, and our own children have been waited for: one of many threads
-    may be dead for all to see some time before its last thread is. What runs elsewhere has no exit
-    to wait for, so look again.
+    """Poll until the processes have exited and our own children are reaped.
+
+    A multithreaded process can appear dead before its last thread exits. Processes that are not our
+    children cannot be waited for, hence the polling.
     """
     left = list(processes)
     while True:
