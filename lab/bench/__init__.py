@@ -1,12 +1,15 @@
-"""What `make bench` measures: A beside B in turns, or beside a calculated bound; never a figure
-by itself.
+"""The benchmarks behind `hvlab bench` and `make bench`.
+
+Each result is relative to an interleaved baseline or a calculated bound. Start reading at `runner`.
+The benchmarks are in `migration`, `cluster` and `storage`; `qemu` drives the QEMU baseline, and
+`report` renders the results.
 """
 
 import enum
 
 
 class Part(enum.Enum):
-    """What can be measured."""
+    """A benchmark that can be selected by name."""
 
     PAGE_PATH = "page-path"
     CODECS = "codecs"

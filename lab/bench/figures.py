@@ -1,4 +1,4 @@
-"""Medians with their spread, and how they are written."""
+"""Summary statistics and their formatting."""
 
 import statistics
 from collections.abc import Iterable, Sequence
@@ -8,7 +8,7 @@ from typing import Self
 
 @dataclass(frozen=True, slots=True)
 class Spread:
-    """The median of some figures, the least and the greatest, and how many there were."""
+    """The median, minimum, maximum and count of a sample."""
 
     median: float
     least: float
@@ -19,11 +19,11 @@ class Spread:
     def of(cls, figures: Iterable[float]) -> Self:
         ordered = sorted(figures)
         if not ordered:
-            raise ValueError("no figure was measured, so there is no median")
+            raise ValueError("cannot take the median of an empty sample")
         return cls(statistics.median(ordered), ordered[0], ordered[-1], len(ordered))
 
     def times(self, factor: float) -> "Spread":
-        """The same in another unit."""
+        """Return the spread scaled by `factor`."""
         return Spread(self.median * factor, self.least * factor, self.most * factor, self.count)
 
     def as_data(self) -> dict[str, float]:
@@ -39,18 +39,18 @@ class Spread:
 
 
 def ratios(ours: Sequence[float], theirs: Sequence[float]) -> list[float]:
-    """Each figure beside the other of the same round."""
+    """Return the pairwise ratios, skipping pairs whose denominator is 0."""
     return [mine / other for mine, other in zip(ours, theirs, strict=True) if other]
 
 
 def rank(figures: Sequence[float], share: float) -> float:
-    """The figure that `share` of all are not greater than."""
+    """Return the nearest-rank percentile; `share` is from 0 to 1."""
     ordered = sorted(figures)
     return ordered[max(0, min(len(ordered) - 1, -int(-share * len(ordered) // 1) - 1))]
 
 
 def short(figure: float) -> str:
-    """Three digits, which is more than any of these figures means."""
+    """Format a number with about three significant digits."""
     if figure and abs(figure) < 0.01:
         return f"{figure:.4f}"
     if abs(figure) < 10:

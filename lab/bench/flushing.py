@@ -1,4 +1,4 @@
-"""What the disk takes of a commit, which no program can make shorter."""
+"""Measure disk flush latency, the lower bound for a commit."""
 
 import os
 import tempfile
@@ -7,15 +7,15 @@ from statistics import median
 from time import perf_counter, sleep
 
 COMMIT_BYTES = 32 * 1024
-"""About what SQLite writes into its log for the commit of a migration."""
+"""Roughly what SQLite writes to its WAL for a migration's commit."""
 
 TRIES = 5
 REST_S = 0.01
-"""Between two: commits come to a disk that has nothing to do, which takes longer to begin."""
+"""The pause between samples. Real commits reach an idle disk, which is slower to respond."""
 
 
 def flush_s(folder: Path) -> float:
-    """To have as much on the disk of `folder`, where there was something before: the median."""
+    """Return the median time to overwrite and flush COMMIT_BYTES in `folder`."""
     took_s, content = [], os.urandom(COMMIT_BYTES)
     with tempfile.TemporaryFile(dir=folder, buffering=0) as file:
         for _ in range(TRIES + 1):

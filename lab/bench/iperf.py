@@ -1,4 +1,4 @@
-"""`iperf3` as a yardstick for the wire: what a sender that keeps nothing gets through loopback."""
+"""Measure loopback throughput with `iperf3`, as a baseline."""
 
 import json
 import shutil
@@ -14,10 +14,10 @@ READY_S = 10.0
 
 
 def iperf_bytes_per_s(streams: int = 1) -> float:
-    """One short run; LabError says what to install."""
+    """Run iperf3 briefly. Raise LabError if it is not installed."""
     program = shutil.which("iperf3")
     if program is None:
-        raise LabError("There is no iperf3 here: install Debian's package iperf3.")
+        raise LabError("iperf3 is not installed: install the Debian package iperf3.")
     server, port = _serving(program)
     try:
         words = [program, "-c", "127.0.0.1", "-p", str(port), "-J", "-l", PIECE]
@@ -30,18 +30,18 @@ def iperf_bytes_per_s(streams: int = 1) -> float:
 
 
 def received_bytes_per_s(told: str) -> float:
-    """Of what `iperf3 -J` prints."""
+    """Parse the throughput from the output of `iperf3 -J`."""
     try:
         data = json.loads(told)
         if "error" in data:
-            raise LabError(f"iperf3 says: {data['error']}.")
+            raise LabError(f"iperf3 failed: {data['error']}.")
         return float(data["end"]["sum_received"]["bits_per_second"]) / 8
     except (ValueError, KeyError) as error:
-        raise LabError(f"iperf3 did not say how fast it was: {told[:80]!r}") from error
+        raise LabError(f"iperf3 reported no throughput: {told[:80]!r}") from error
 
 
 def _serving(program: str) -> tuple["subprocess.Popen[str]", int]:
-    """A server on a port that was free a moment ago: iperf3 cannot tell which one it was given."""
+    """Start a server on a port that was just free; iperf3 cannot report a kernel-chosen port."""
     from lab.bench.tgtd import free_ports
 
     (port,) = free_ports(1)

@@ -1,4 +1,7 @@
-"""What guests do while they move: named loads, the same for us and for the yardsticks."""
+"""Named guest workloads, shared by hvlab and the QEMU baseline.
+
+Their names appear in JSON results.
+"""
 
 from dataclasses import dataclass
 
@@ -10,7 +13,7 @@ MIB = 1 << 20
 
 @dataclass(frozen=True, slots=True)
 class Load:
-    """What the guest does while it moves: `kind` of writing, at a rate, over a set."""
+    """A guest workload: a write pattern, a rate and a working set size."""
 
     name: str
     kind: str = "idle"
@@ -23,11 +26,11 @@ class Load:
         return self.kind != "idle"
 
     def in_memory(self, memory_bytes: int) -> int:
-        """The set, and at most half of a VM that is smaller."""
+        """Return the working set size, capped at half of the VM's memory."""
         return min(self.set_bytes, memory_bytes // 2) // PAGE_BYTES * PAGE_BYTES
 
     def workload(self, memory_bytes: int) -> str:
-        """In the words of `hvlab vm create --workload`."""
+        """Return the value for `hvlab vm create --workload`."""
         if not self.writes:
             return self.kind
         return f"{self.kind}:rate={self.rate_bytes_per_s}B/s,set={self.in_memory(memory_bytes)}"
@@ -50,6 +53,7 @@ FLUSHES = Load("quiet, then a flush of 32 MiB, 100 MB/s", "flush", 100_000_000, 
 KEY_VALUE = Load("like a key-value store: 65 MB/s over 128 MiB", "uniform", 65_000_000, 128 * MIB)
 RECORDS = Load("64 bytes of hot pages", "records", 500_000_000, 32 * MIB)
 LOADS = (IDLE, CALM, HOT, ZIPF, SWEEP, MUNCHER, SAW_TOOTH, FLUSHES, KEY_VALUE)
-"""Those that a forecast is held against. Two more need more than one VM: parts `drain` and
-`interference`.
+"""The workloads that predictions are tested on.
+
+Those with several VMs are the `drain` and `interference` benchmarks.
 """

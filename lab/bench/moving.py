@@ -1,4 +1,4 @@
-"""Migrations of one VM between two nodes of a real lab, each measured from outside."""
+"""Migrate one VM between two nodes of a real lab and measure each migration from outside."""
 
 import contextlib
 from dataclasses import dataclass, field
@@ -22,29 +22,29 @@ NODES = ("node1", "node2")
 VM = "bench"
 ROOM = 256 << 20
 COMMITTED = 20418
-"""The event."""
+"""The event id of a migration's commit."""
 
 CREATED_WITHIN_S, ENDED_WITHIN_S, CANCELLED_WITHIN_S = 120.0, 60.0, 10.0
 ASKED_EVERY_S = 0.1
-"""So seldom is asked whether a migration is over: the answer takes time that its ends want, too."""
+"""Poll rarely, because each request takes CPU time from the migration."""
 
 
 class NotAvailable(LabError):
-    """It cannot be measured here; the sentence says why."""
+    """The case cannot be measured on this machine; the message gives the reason."""
 
 
 class Stuck(NotAvailable):
-    """Nor could it be cancelled: its lab is good for nothing more."""
+    """A migration could neither finish nor be cancelled, so its lab is unusable."""
 
 
 @dataclass(frozen=True, slots=True)
 class Measured:
-    """One migration, ours or a yardstick's; what it does not have is None or empty.
+    """The measurements of one hvlab or QEMU migration. Unavailable values are None or empty.
 
-    `total_s`: from the moment the target's memory is there to that in which the guest has all of it
-    there and runs; `prepare_s` comes before, `clean_s` behind. `gap_s`: as the guest's beats tell.
-    `flush_s`: what the disk took for as much as a commit writes, right afterwards. `stolen_share`:
-    of the processor time that this machine wanted meanwhile, what its host did not give.
+    `total_s` runs from when the target's memory is populated until the guest runs there with all
+    its pages; `prepare_s` precedes it and `clean_s` follows it. `gap_s` is the pause that the
+    guest's heartbeats show. `flush_s` is the latency of a commit-sized disk flush just afterwards.
+    `stolen_share` is the share of CPU steal time during the migration.
     """
 
     total_s: float
@@ -66,12 +66,14 @@ class Measured:
 
     @property
     def whole_s(self) -> float:
-        """From the request to the record's end, which is what a forecast is of."""
+        """The time from the request to the end of the attempt, which is what a prediction
+        covers.
+        """
         return self.total_s + (self.prepare_s or 0.0) + self.clean_s
 
     @property
     def most_over_mib(self) -> float:
-        """Beside the VM's memory, of the agent that had more."""
+        """The larger of the two agents' memory overheads, excluding the VM's memory."""
         return max(self.over_bytes.values()) / (1 << 20)
 
     @property
@@ -80,25 +82,25 @@ class Measured:
 
     @property
     def goodput_bytes_per_s(self) -> float:
-        """Of round 0."""
+        """The goodput of round 0."""
         if not self.rounds or not self.rounds[0]["seconds"]:
             return self.memory_bytes / self.total_s
         return float(self.rounds[0]["pages"] * PAGE_BYTES / self.rounds[0]["seconds"])
 
     @property
     def later_bytes(self) -> int:
-        """What rounds after the first had on the wire."""
+        """The bytes sent after round 0."""
         return sum(row["wire_bytes"] for row in self.rounds[1:])
 
     @property
     def later_page_bytes(self) -> int:
-        """What the same rounds would have had if every page travelled as it is."""
+        """The uncompressed size of the pages sent after round 0."""
         return sum(row["pages"] * PAGE_BYTES for row in self.rounds[1:])
 
 
 @dataclass
 class Field:
-    """A lab of two nodes and at most one VM, which has the load of the case that is measured."""
+    """A two-node lab with at most one VM, which runs the current case's workload."""
 
     cluster: Cluster
     memory_bytes: int
@@ -106,14 +108,14 @@ class Field:
     slow: dict[str, float] = field(default_factory=dict)
 
     async def clear(self) -> None:
-        """No VM, so that what is measured next has the machine for itself."""
+        """Delete the VM so that it does not disturb the next measurement."""
         if self.load is not None:
             await self._stopped()
             await self.cluster.api.delete(f"/vms/{VM}")
             self.load = None
 
     async def prepare(self, load: Load) -> None:
-        """A VM with that load, unless it is there."""
+        """Create a VM with `load` unless it already exists."""
         if self.load != load:
             await self.clear()
             self.load = load
@@ -128,7 +130,10 @@ class Field:
             )
 
     async def migrated(self, case: Case) -> Measured:
-        """NotAvailable if the cluster refuses what the case asks for."""
+        """Run and measure one migration.
+
+        Raise NotAvailable if it is refused or does not complete.
+        """
         await self.prepare(case.load)
         here = (await self.cluster.vm(VM))["node"]
         there = next(node for node in NODES if node != here)
@@ -142,14 +147,15 @@ class Field:
             if case.load.writes and record["outcome"] == "completed":
                 await self.cluster.online(VM, off=here)
         if record["outcome"] != "completed":
-            raise NotAvailable(f"It ended {record['outcome']}: {record['reason']}")
+            raise NotAvailable(f"The migration ended as {record['outcome']}: {record['reason']}")
         done_s = await self._done_s(record)
         flushed_s = flush_s(self.cluster.lab.state_dir)
         return _measured(record, probe, self.memory_bytes, done_s, flushed_s)
 
     async def _done_s(self, record: dict[str, Any]) -> float:
-        """From the request to the guest running with all its memory: at the commit it is all there,
-        but for post-copy, whose last round begins then.
+        """Return the time from the request until the guest runs with all its memory.
+
+        That is just after the commit, except for post-copy, whose last round starts there.
         """
         pull_s = 0.0
         if Step.PULL.value in record["steps"]:
@@ -173,12 +179,12 @@ class Field:
         except LabError:
             with contextlib.suppress(ShellError):
                 await self.cluster.api.post(f"/attempts/{attempt}/cancel", {})
-            words = f"It did not end within {ENDED_WITHIN_S:g} s"
+            words = f"The migration did not finish within {ENDED_WITHIN_S:g} s"
             try:
                 await self.cluster.ended(attempt, CANCELLED_WITHIN_S)
             except LabError:
-                raise Stuck(f"{words}, and cancelling it did not help.") from None
-            raise NotAvailable(f"{words}, and was cancelled.") from None
+                raise Stuck(f"{words} and could not be cancelled.") from None
+            raise NotAvailable(f"{words} and was cancelled.") from None
 
     async def _stopped(self) -> None:
         await self.cluster.api.post(f"/vms/{VM}/stop", {})
@@ -186,11 +192,11 @@ class Field:
         async def look() -> bool | None:
             return True if (await self.cluster.vm(VM))["state"] == "Offline" else None
 
-        await until(f"{VM} was not switched off", look)
+        await until(f"{VM} did not stop", look)
 
 
 class Ground:
-    """Where fields are: a lab that is started when it is wanted, and again after it was left."""
+    """Starts a `MigrationLab` on demand, and again after `stop`."""
 
     def __init__(
         self,
@@ -200,7 +206,9 @@ class Ground:
         *,
         kept: bool = False,
     ) -> None:
-        """A VM of that size has room on each of its nodes; with `kept` its image has, too."""
+        """Size each node for a VM of `memory_bytes`, and with `kept` for its cached memory image
+        too.
+        """
         self.memory_bytes = memory_bytes
         self._folder = folder
         self._programs = programs
@@ -224,7 +232,7 @@ class Ground:
         return self._field
 
     async def leave(self) -> None:
-        """End the lab, whatever state it is in."""
+        """Stop the lab, whatever its state."""
         self._field = None
         await self._open.aclose()
 
@@ -236,7 +244,7 @@ class Ground:
         try:
             return await (await self.field()).migrated(case)
         except (LabError, ShellError) as error:
-            await self.leave()  # what is left of the case would be in the next one's way
+            await self.leave()  # leftovers would disturb the next case
             if isinstance(error, NotAvailable):
                 raise
             raise NotAvailable(str(error)) from error

@@ -1,4 +1,4 @@
-"""The parts of `make bench` that have a table of their own: each measured, told and shown."""
+"""Run each `Part` of `make bench` and format its result."""
 
 import tempfile
 from collections.abc import Callable, Sequence
@@ -28,10 +28,10 @@ from lab.bench.migration.page_path import in_words
 from lab.bench.migration.run_goals import judged
 from lab.bench.report import Section, as_rich, of_rich
 from lab.bench.storage import guest_io, initiators, redirected
-from protocol.units import exact_size
+from protocol.units import exact_size, plural
 
 FAILOVER_ROUNDS_MAX = 3
-"""Each is seven deaths for each number of VMs, and takes about two minutes."""
+"""A round kills seven nodes for each VM count and takes about two minutes."""
 
 
 Note = Callable[[str], None]
@@ -39,7 +39,7 @@ Note = Callable[[str], None]
 
 @dataclass(frozen=True, slots=True)
 class Came:
-    """What a part came to: data under its key, tables for a terminal, sections for a report."""
+    """A benchmark's output: JSON data under `key`, terminal tables and report sections."""
 
     key: str
     data: Any
@@ -55,21 +55,24 @@ def came(key: str, data: Any, table: rich.table.Table) -> Came:
 def measured(
     part: Part, memory_bytes: int, rounds: int, note: Note, only: Sequence[str] = ()
 ) -> Came:
-    """Carry one part out; of the goals `only` those that are named, if any is."""
+    """Run one benchmark. A non-empty `only` limits the goals benchmark to the named goals."""
     memory = exact_size(memory_bytes)
     match part:
         case Part.PAGE_PATH:
             results = page_path.page_path(memory_bytes, rounds, note)
-            title = f"Page path: {memory} of random pages, {rounds} rounds"
+            title = f"Page path: {memory} of random pages, {plural(rounds, 'round')}"
             table = page_path.as_table(title, results)
             return came("page_path", page_path.as_data(results), table)
         case Part.CODECS:
             packed = codecs.codecs(memory_bytes, rounds, note)
-            title = f"Codecs at 118 MB/s, {rounds} rounds"
+            title = f"Codecs at 118 MB/s, {plural(rounds, 'round')}"
             return came("codecs", codecs.as_data(packed), codecs.as_table(title, packed))
         case Part.MIGRATIONS:
             moved = moves(memory_bytes, rounds, note)
-            title = f"Migrations of an idle guest with {memory} of random pages, {rounds} times"
+            title = (
+                f"Migrations of an idle guest with {memory} of random pages, "
+                f"{plural(rounds, 'round')}"
+            )
             return came("migrations", migrations.as_data(moved), moves_table(title, moved))
         case Part.HEARTBEATS:
             found = heartbeats(note)
@@ -101,21 +104,21 @@ def measured(
 
 
 def duelled(part: Part, rounds: int, note: Note) -> Came:
-    """Ours beside somebody else's, or one way beside another."""
+    """Run a pairwise storage benchmark."""
     match part:
         case Part.INITIATORS:
-            duels, title = initiators.initiators(rounds, note), "Our initiator beside libiscsi"
+            duels, title = initiators.initiators(rounds, note), "hvlab's initiator vs. libiscsi"
         case Part.TARGETS:
             duels = [*initiators.targets(rounds, note), *initiators.files(rounds, note)]
-            title = "Our target beside tgtd"
+            title = "hvlab's target vs. tgtd"
         case _:
-            duels, title = redirected.redirected(rounds, note), "Through a volume's owner"
+            duels, title = redirected.redirected(rounds, note), "Redirected vs. direct I/O"
     data = {duel.name: duel.as_data() for duel in duels}
     return came(part.value, data, initiators.as_table(title, duels))
 
 
 def together(part: Part, memory_bytes: int, rounds: int, note: Note) -> Came:
-    """Named loads that need more than one VM."""
+    """Run a benchmark that needs several VMs."""
     with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as name:
         folder = Path(name)
         if part is Part.DRAIN:
@@ -171,7 +174,7 @@ def moves_table(title: str, found: list[Move]) -> rich.table.Table:
 
 
 def heartbeats(note: Callable[[str], None]) -> list[tuple[str, Beats]]:
-    """What migrations do to heartbeats, and what they would if pages went over the event loop."""
+    """Measure heartbeats during migrations, with a control that sends pages on the event loop."""
     load = full_load()
     found = []
     for name, agent in (("pages in threads", PRODUCT), ("pages on the loop", CONTROL)):
@@ -183,7 +186,7 @@ def heartbeats(note: Callable[[str], None]) -> list[tuple[str, Beats]]:
 
 
 def beats_table(found: list[tuple[str, Beats]]) -> rich.table.Table:
-    table = rich.table.Table(title="Gaps between heartbeats while VMs move back to back")
+    table = rich.table.Table(title="Heartbeat gaps during back-to-back migrations")
     table.add_column("agents")
     for heading in ("migrations", "median s", "p99.9 s", "longest s"):
         table.add_column(heading, justify="right")
@@ -191,7 +194,7 @@ def beats_table(found: list[tuple[str, Beats]]) -> rich.table.Table:
     for name, beats in found:
         figures = (beats.median_s, beats.long_s, beats.longest_s)
         words = [f"{figure:.3f}" for figure in figures]
-        table.add_row(name, str(beats.migrations), *words, beats.suffer or "they do not suffer")
+        table.add_row(name, str(beats.migrations), *words, beats.suffer or "not affected")
     return table
 
 
@@ -203,13 +206,13 @@ def failovers(rounds: int, note: Callable[[str], None]) -> list[Failover]:
 def failover_table(found: list[Failover]) -> rich.table.Table:
     delay_ms, threshold = failover.TIMING.delay_s * 1000, failover.TIMING.threshold
     table = rich.table.Table(
-        title=f"From a node's death on, in seconds: delay {delay_ms:g} ms, threshold {threshold}",
-        caption="median (min - max); a limit is the sum of docs/concepts/protocol.md for the case",
+        title=f"Seconds after a node is killed: delay {delay_ms:g} ms, threshold {threshold}",
+        caption="median (min - max); limits are the bounds in docs/concepts/protocol.md",
     )
-    table.add_column("who dies")
-    for heading in ("VMs", "taken for dead", "view holds", "limit", "first VM runs"):
+    table.add_column("killed node")
+    for heading in ("VMs", "declared down", "view committed", "limit", "first VM running"):
         table.add_column(heading, justify="right")
-    for heading in ("all run", "limit", "each runs elsewhere, once"):
+    for heading in ("all running", "limit", "result"):
         table.add_column(heading, justify="right")
     for row in failover.rows(found):
         table.add_row(*row)
@@ -222,7 +225,7 @@ def at_rest(note: Callable[[str], None]) -> Rest:
 
 
 def rest_table(rest: Rest) -> rich.table.Table:
-    table = rich.table.Table(title="A large cluster at rest", caption="median (min - max)")
+    table = rich.table.Table(title="A large idle cluster", caption="median (min - max)")
     table.add_column("what")
     table.add_column("figure", justify="right")
     for name, figure in scale.in_words(rest):

@@ -1,4 +1,4 @@
-"""Pictures of migrations as SVG, drawn with matplotlib, which is imported when one is drawn."""
+"""SVG plots of migrations. matplotlib is imported on first use."""
 
 import io
 from collections.abc import Mapping, Sequence
@@ -24,7 +24,7 @@ ROUND, BLACKOUT, PREPARE, REST = "#7fb3d5", "#c0392b", "#d5d8dc", "#ecf0f1"
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """One migration to draw, and what it is called."""
+    """A named migration to plot."""
 
     name: str
     run: Mapping[str, Any]
@@ -32,9 +32,7 @@ class Line:
 
 @dataclass(frozen=True, slots=True)
 class Curve:
-    """What theory says, as points of a line, if it says anything, and what was measured: where,
-    least, median, most.
-    """
+    """A theoretical curve, which may be empty, and measured points as (x, min, median, max)."""
 
     name: str
     theory: Sequence[tuple[float, float]]
@@ -42,7 +40,7 @@ class Curve:
 
 
 def time_line(lines: Sequence[Line]) -> str:
-    """Where the time went: preparing, each round, the blackout, and what lies between."""
+    """Plot a timeline of preparation, rounds, blackout and the remaining time."""
     with _drawing(0.9 + 0.42 * len(lines)) as (axes, done):
         for row, line in enumerate(reversed(lines)):
             at = 0.0
@@ -51,13 +49,13 @@ def time_line(lines: Sequence[Line]) -> str:
                 at += seconds
         axes.set_yticks(range(len(lines)), [line.name for line in reversed(lines)])
         axes.set_xlabel(
-            "seconds; grey: preparing (S3), blue: rounds, red: blackout, pale: the rest"
+            "seconds; grey: target preparation, blue: rounds, red: blackout, pale: other"
         )
     return done[0]
 
 
 def rounds(lines: Sequence[Line]) -> str:
-    """What was dirty at the end of each round."""
+    """Plot the dirty memory at the end of each round."""
     with _drawing(3.0) as (axes, done):
         for line, colour in zip(lines, _colours(lines), strict=True):
             rows = line.run["rounds"]
@@ -68,13 +66,13 @@ def rounds(lines: Sequence[Line]) -> str:
                 )
         axes.set_yscale("symlog", linthresh=0.1)
         axes.set_xlabel("round")
-        axes.set_ylabel("dirty at its end, MB")
+        axes.set_ylabel("dirty at end of round, MB")
         _legend(axes)
     return done[0]
 
 
 def dirty_curve(lines: Sequence[Line]) -> str:
-    """Unique bytes that the guest dirtied in a time: each round is a point, the forecast a line."""
+    """Plot unique bytes dirtied over time: a point per round and a line for the prediction."""
     with _drawing(3.0) as (axes, done):
         for line, colour in zip(lines, _colours(lines), strict=True):
             points = [
@@ -87,7 +85,7 @@ def dirty_curve(lines: Sequence[Line]) -> str:
             curve = (line.run["predicted"] or {}).get("curve") or ()
             if told := [(point[0], point[1] / MB) for point in curve if min(point) > 0]:
                 axes.plot(*zip(*told, strict=True), color=colour, linewidth=1)
-        if axes.has_data():  # a guest that stands still has nothing to show on such axes
+        if axes.has_data():  # log axes need data, which an idle guest lacks
             axes.set_xscale("log")
             axes.set_yscale("log")
         axes.set_xlabel("seconds")
@@ -97,10 +95,7 @@ def dirty_curve(lines: Sequence[Line]) -> str:
 
 
 def predicted(lines: Sequence[Line]) -> str:
-    """Total time as it was predicted beside what it was; on the diagonal the forecast is right.
-
-    Migrations of one name have one colour.
-    """
+    """Plot measured against predicted total time, with one colour per name."""
     by_name: dict[str, list[tuple[float, float]]] = {}
     for line in lines:
         told = (line.run["predicted"] or {}).get("total_s")
@@ -120,7 +115,7 @@ def predicted(lines: Sequence[Line]) -> str:
 
 
 def curves(lines: Sequence[Curve], across: str, up: str) -> str:
-    """Measured points, each with its range, on the lines of theory."""
+    """Plot measured points with error bars on their theoretical curves."""
     with _drawing(3.4) as (axes, done):
         for line, colour in zip(lines, COLOURS, strict=False):
             if line.theory:
@@ -147,7 +142,7 @@ def curves(lines: Sequence[Curve], across: str, up: str) -> str:
 
 
 def _pieces(run: Mapping[str, Any]) -> list[tuple[float, str]]:
-    """Seconds and colour of each piece, in their order."""
+    """Return the duration and colour of each timeline segment, in order."""
     rows = run["rounds"][:-1] if len(run["rounds"]) > 1 else run["rounds"]
     copying = [(row["seconds"], ROUND) for row in rows]
     told = sum(seconds for seconds, _ in copying) + run["blackout_s"]
@@ -165,14 +160,17 @@ def _colours(lines: Sequence[Line]) -> list[str]:
 
 
 def _legend(axes: "Axes") -> None:
-    """Beside the picture, where it hides nothing."""
+    """Place the legend outside the plot area."""
     if axes.get_legend_handles_labels()[0]:
         axes.figure.legend(fontsize=7, frameon=False, loc="outside right upper")
 
 
 @contextmanager
 def _drawing(height_in: float) -> "Iterator[tuple[Axes, list[str]]]":
-    """Axes to draw on; afterwards the list holds the SVG, without a date, so it can be compared."""
+    """Yield axes and a list that receives the SVG on exit.
+
+    The SVG has no date, so it is reproducible.
+    """
     import matplotlib
     from matplotlib.figure import Figure
 

@@ -1,6 +1,6 @@
-"""What a migration looks like from outside: the agents' memory and processors, the guest's beats.
+"""Observe a migration from outside: the agents' memory and CPU use, and the guest's heartbeats.
 
-A thread reads /proc and shared memory; no agent is asked, so none is slower for being watched.
+A thread reads /proc and shared memory, so the agents do no extra work.
 """
 
 import contextlib
@@ -20,8 +20,9 @@ from protocol.io.clock import boottime
 
 BUSY_EVERY_S, IDLE_EVERY_S = 0.001, 0.005
 MEMORY_EVERY, MEMORY_LATER_EVERY = 5, 20
-"""Beats are looked at so many times as often as memory: until the target has all of its own, and
-then. A look takes half a millisecond of a processor, for which a paused guest may have to wait.
+"""Heartbeat samples per memory sample, before and after the target's memory is populated.
+
+A memory sample takes 0.5 ms of CPU, which can delay a paused guest.
 """
 
 POPULATED_SHARE = 0.999
@@ -29,8 +30,10 @@ POPULATED_SHARE = 0.999
 
 @dataclass(slots=True)
 class Seen:
-    """What was seen of one agent. `over_bytes`: the most it had beside memory of VMs, with files
-    that it maps, such as libraries, which others may share; `anonymous_bytes`: without those.
+    """Samples of one agent.
+
+    `over_bytes` is its peak memory excluding VM memory, with mapped files such as shared libraries.
+    `anonymous_bytes` excludes those files.
     """
 
     node: str
@@ -41,14 +44,14 @@ class Seen:
     control: ControlBlock | None = None
     written: int = 0
     wrote_at: float = 0.0
-    """When its guest was last seen to have written."""
+    """The time of the guest's last observed write."""
 
     first_wrote_at: float | None = None
 
 
 @dataclass
 class Probe:
-    """Watches the source and the target of one migration until it is left."""
+    """A context manager that samples the source and target of one migration."""
 
     lab: LabRecord
     memory_bytes: int
@@ -57,10 +60,10 @@ class Probe:
     busy: bool
     began_s: float = field(default_factory=boottime)
     populated_s: float | None = None
-    """When the target's memory was there, which ends S3."""
+    """When the target's memory was populated, which ends target preparation (S3)."""
 
     used: list[tuple[float, float]] = field(default_factory=list)
-    """What both agents had used of the processors by when, since the target's memory was there."""
+    """Samples of (time, CPU seconds of both agents) since the target's memory was populated."""
 
     def __enter__(self) -> Self:
         self._seen = {name: Seen(name, self.lab.node(name).process) for name in self._nodes}
@@ -82,7 +85,7 @@ class Probe:
                 seen.control.close()
 
     def cpu_used_s(self, until_s: float) -> float:
-        """Of both agents, from the moment the target's memory was there until that one."""
+        """Return both agents' CPU time from when the target's memory was populated to `until_s`."""
         return spent_s(self.used, until_s)
 
     @property
@@ -91,7 +94,9 @@ class Probe:
 
     @property
     def gap_s(self) -> float | None:
-        """From the guest's last write seen on the source to its first on the target."""
+        """The time from the guest's last observed write on the source to its first on the
+        target.
+        """
         here, there = self._seen[self.source], self._seen[self.target]
         if not self.busy or there.first_wrote_at is None or not here.wrote_at:
             return None
@@ -152,13 +157,13 @@ class Probe:
 
 
 def spent_s(used: Sequence[tuple[float, float]], until_s: float) -> float:
-    """What was used from the first look to the last one that is not later than that moment."""
+    """Return the CPU time between the first sample and the last one not after `until_s`."""
     figures = [figure for at, figure in used if at <= until_s]
     return figures[-1] - figures[0] if figures else 0.0
 
 
 def resident(process: Process) -> dict[str, int]:
-    """What of a process is in memory, by kind, in bytes; nothing when it is gone."""
+    """Return the resident bytes of a process by kind; empty if it is gone."""
     with contextlib.suppress(OSError):
         text = Path(f"/proc/{process.pid}/status").read_text(encoding="ascii", errors="replace")
         rows = (line.split() for line in text.splitlines() if line.startswith("Rss"))
@@ -167,18 +172,19 @@ def resident(process: Process) -> dict[str, int]:
 
 
 def written_at(control: ControlBlock) -> float:
-    """When the step began whose writes were seen, by the worker's own clock, so that it does not
-    matter how late they were seen. Of a guest that has stopped since, when it stopped.
+    """Return when the guest's latest step began, or when it stopped if it is not running.
+
+    The time comes from the worker's clock, so sampling delay does not affect it.
     """
     stopped = control.reply.state is not WorkerState.RUNNING
     return (control.changed_ns if stopped else control.beat_ns) / 1e9
 
 
 def control_of(process: Process) -> ControlBlock | None:
-    """What an agent and the worker of its only VM share; None while there is no such worker."""
+    """Open the control block of the agent's only VM. Return None if it has no worker yet."""
     with contextlib.suppress(OSError):
         for entry in Path(f"/proc/{process.pid}/fd").iterdir():
-            with contextlib.suppress(OSError, ValueError):  # gone again, or not as large yet
+            with contextlib.suppress(OSError, ValueError):  # closed, or not yet sized
                 if str(entry.readlink()).startswith("/memfd:control-"):
                     return ControlBlock(os.open(entry, os.O_RDWR | os.O_CLOEXEC))
     return None

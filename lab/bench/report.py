@@ -1,4 +1,4 @@
-"""The HTML report: one file with tables and pictures, which reads nothing from anywhere else."""
+"""A self-contained HTML report with tables and plots."""
 
 import os
 import platform
@@ -10,6 +10,7 @@ import rich.table
 
 from lab.bench import plots
 from lab.bench.figures import Spread
+from lab.bench.labels import label
 from lab.bench.migration.comparing import Compared, Found
 from lab.bench.moving import Measured
 from lab.bench.templating import render
@@ -17,12 +18,12 @@ from lab.process.procfs import machine_memory_bytes
 from protocol.io.realtime import may_hasten
 
 MARKED = ("held", "missed", "pass", "fail", "inconclusive")
-"""Words at the head of a cell that have a colour."""
+"""A cell that starts with one of these words is coloured."""
 
 Figure = Callable[[Measured], float | None]
 COLUMNS: tuple[tuple[str, Figure, float], ...] = (
     ("total, s", lambda run: run.total_s, 1.0),
-    ("S3, s", lambda run: run.prepare_s, 1.0),
+    ("prepare, s", lambda run: run.prepare_s, 1.0),
     ("round 0, MB/s", lambda run: run.goodput_bytes_per_s, 1e-6),
     ("rounds", lambda run: float(len(run.rounds)) if run.rounds else None, 1.0),
     ("wire, MB", lambda run: float(run.wire_bytes), 1e-6),
@@ -33,17 +34,20 @@ COLUMNS: tuple[tuple[str, Figure, float], ...] = (
 )
 WITH_SPREAD = ("total, s", "blackout, ms", "guest's gap, ms")
 CAPTION = (
-    "Median (least to most). total: from the moment the target's memory is there until the guest"
-    " has all of it and runs; beside the first: of the same round; blackout: as the program that"
-    " migrates tells it; guest's gap: from the last write on the source to the first on the target,"
-    " QEMU's with a beat of 5 ms in it; stolen: processor time that this machine wanted and its"
-    " host did not give."
+    "Median (min to max). total: from when the target's memory is populated until the guest runs "
+    "with all of it; vs. first: total relative to the first case in the same round; blackout: as "
+    "reported by the migrating program; guest's gap: from the last write on the source to the "
+    "first on the target, which for QEMU includes a 5 ms heartbeat interval; stolen: CPU steal "
+    "time."
 )
 
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """A heading, columns and rows of text; a row of two is a name and why there is nothing."""
+    """A table of text.
+
+    In a wider table, a two-cell row is a name and the reason its result is missing.
+    """
 
     title: str
     columns: Sequence[str]
@@ -53,7 +57,7 @@ class Table:
 
 @dataclass(frozen=True, slots=True)
 class Section:
-    """A part of the report. `pictures`: SVG and what it shows."""
+    """A report section. `pictures` holds (SVG, caption) pairs."""
 
     title: str
     about: str
@@ -64,7 +68,7 @@ class Section:
 
 @dataclass(frozen=True, slots=True)
 class Machine:
-    """Where and under what load it was measured."""
+    """The machine and its load at the start of the run."""
 
     text: str
     load: tuple[float, float, float]
@@ -82,18 +86,18 @@ class Machine:
 
     def __str__(self) -> str:
         load = ", ".join(f"{figure:.2f}" for figure in self.load)
-        return f"{self.began}: {self.text}; load average before it began: {load}"
+        return f"{self.began}: {self.text}; load average at start: {load}"
 
 
 def of_rich(table: rich.table.Table) -> Table:
-    """A table for terminals as one for the report."""
+    """Convert a rich table to a report table."""
     columns = [str(column.header) for column in table.columns]
     rows = zip(*(map(str, column.cells) for column in table.columns), strict=True)
     return Table(str(table.title or ""), columns, list(rows), str(table.caption or ""))
 
 
 def as_rich(table: Table) -> rich.table.Table:
-    """A table of the report for a terminal; what is missing has a line to itself below."""
+    """Convert a report table to a rich table, listing missing results in the caption."""
     shown = rich.table.Table(title=table.title, caption_justify="left")
     for number, heading in enumerate(table.columns):
         shown.add_column(heading, justify="right" if number else "left")
@@ -107,7 +111,7 @@ def as_rich(table: Table) -> rich.table.Table:
 
 
 def brief(result: Compared) -> Table:
-    """For a terminal: spreads where they matter most, and medians."""
+    """Return a compact table for terminals, with ranges only in the main columns."""
     table = table_of(result)
     rows = [
         row if len(row) == 2 else [row[0], *(_brief(*pair) for pair in enumerate(row[1:], 1))]
@@ -121,9 +125,9 @@ def _brief(column: int, cell: str) -> str:
 
 
 def table_of(result: Compared) -> Table:
-    """A row for each case."""
+    """Return a table with one row per case."""
     first = result.found[0]
-    heads = ["case", "beside the first", *(name for name, _, _ in COLUMNS)]
+    heads = ["case", "vs. first", *(name for name, _, _ in COLUMNS)]
     return Table(
         result.comparison.about, heads, [_row(one, first) for one in result.found], CAPTION
     )
@@ -131,30 +135,30 @@ def table_of(result: Compared) -> Table:
 
 def _row(found: Found, first: Found) -> list[str]:
     if not found.runs or found.missing:
-        return [found.case.name, f"not available: {found.missing}"]
+        return [label(found.case.name), f"not available: {found.missing}"]
     cells = [found.spread(figure) for _, figure, _ in COLUMNS]
     shown = [
         "" if cell is None else str(cell.times(factor))
         for cell, (_, _, factor) in zip(cells, COLUMNS, strict=True)
     ]
     beside = found.beside(first)
-    return [found.case.name, "" if beside is None else str(beside), *shown]
+    return [label(found.case.name), "" if beside is None else str(beside), *shown]
 
 
 def section_of(result: Compared) -> Section:
-    """Its table, and pictures of the run of each case that took the median time."""
+    """Return a comparison's section: its table, and plots of each case's median run."""
     has_runs = [found for found in result.found if found.runs]
-    lines = [plots.Line(found.case.name, _drawn(found.typical)) for found in has_runs]
+    lines = [plots.Line(label(found.case.name), _drawn(found.typical)) for found in has_runs]
     pictures = []
     if lines:
-        pictures.append((plots.time_line(lines), "Where the time went, in the median run of each."))
+        pictures.append((plots.time_line(lines), "Timeline of each case's median run."))
     several = [line for line in lines if len(line.run["rounds"]) > 1]
     if any(row["dirty_pages_at_end"] for line in several for row in line.run["rounds"]):
-        pictures.append((plots.rounds(several), "What was dirty at the end of each round."))
-        about = "Unique bytes dirtied while a round took so long; lines are forecasts."
+        pictures.append((plots.rounds(several), "Dirty memory at the end of each round."))
+        about = "Unique bytes dirtied by round duration; lines are predictions."
         pictures.append((plots.dirty_curve(several), about))
     told = [
-        plots.Line(found.case.name, _drawn(run))
+        plots.Line(label(found.case.name), _drawn(run))
         for found in has_runs
         for run in found.runs
         if (run.predicted or {}).get("total_s")
@@ -163,7 +167,7 @@ def section_of(result: Compared) -> Section:
         pictures.append((plots.predicted(told), "Total time, predicted and measured."))
     remarks = [*result.remarks, f"A VM of {result.memory_bytes >> 20} MiB."]
     if result.wire:
-        remarks.append(f"iperf3 beside it: {Spread.of(result.wire).times(1e-9)} GB/s.")
+        remarks.append(f"iperf3 baseline: {Spread.of(result.wire).times(1e-9)} GB/s.")
     return Section(
         result.comparison.name, result.comparison.about, [table_of(result)], pictures, remarks
     )

@@ -1,4 +1,4 @@
-"""Measurements on this machine, with their spread: A against B in turns, or against what may be."""
+"""The entry point of `hvlab bench`: select benchmarks, run them and write the results."""
 
 import dataclasses
 import json
@@ -14,6 +14,7 @@ import typer
 import uvloop
 
 from lab.bench import Part
+from lab.bench.labels import label
 from lab.bench.migration import comparing, marking
 from lab.bench.migration.comparisons import BY_NAME, COMPARISONS, MARKED
 from lab.bench.migration.page_path import PIECE_BYTES
@@ -23,46 +24,42 @@ from lab.bench.report import Machine, as_rich, brief, page, section_of
 from lab.process.interrupts import ending_as_by_ctrl_c
 from protocol.units import parse_size
 
-TITLE = "What hvlab bench measured"
+TITLE = "hvlab benchmark results"
 WIDTH = 150
-"""Of tables that go to a file."""
+"""The table width when output is not a terminal."""
 
 
 def size_of(text: str) -> int:
-    """Bytes from words like `1GiB` or `512MiB`."""
+    """Parse a memory size such as `1GiB`, which must be a positive multiple of 1 MiB."""
     try:
         size = parse_size(text)
     except ValueError as error:
         raise typer.BadParameter(str(error)) from None
     if size == 0 or size % PIECE_BYTES:
-        raise typer.BadParameter(f"{text} is not a multiple of 1MiB greater than 0")
+        raise typer.BadParameter(f"{text} is not a positive multiple of 1MiB")
     return size
 
 
 def chosen(names: Sequence[str]) -> list[str]:
-    """What to measure, in the order that was asked for; if nothing was, all parts and the curves of
-    marking.
-    """
+    """Validate and deduplicate benchmark names. Default: all parts and the `marking` comparison."""
     known = {part.value for part in Part} | BY_NAME.keys()
     for name in names:
         if name not in known:
-            raise typer.BadParameter(
-                f"there is no {name!r}: hvlab bench --list names what there is"
-            )
+            raise typer.BadParameter(f"unknown benchmark {name!r}: see hvlab bench --list")
     return list(dict.fromkeys(names)) or [*(part.value for part in Part), MARKED.name]
 
 
 def rows_of(only: str) -> list[str]:
-    """What of the goals is to be measured; nothing means all."""
+    """Parse the goal names of `--only`. An empty list means all goals."""
     rows = [name.strip() for name in only.split(",") if name.strip()]
     for name in rows:
         if name not in NAMES:
-            raise typer.BadParameter(f"there is no goal {name!r}: choose of {', '.join(NAMES)}")
+            raise typer.BadParameter(f"unknown goal {name!r}: choose from {', '.join(NAMES)}")
     return rows
 
 
 def show_list() -> None:
-    """Print what can be measured."""
+    """Print the available benchmarks."""
     _console().print(listing())
 
 
@@ -71,20 +68,20 @@ def _console(*, quiet: bool = False) -> rich.console.Console:
 
 
 def listing() -> rich.table.Table:
-    table = rich.table.Table(title="What hvlab bench can measure")
+    table = rich.table.Table(title="Available benchmarks")
     table.add_column("name")
-    table.add_column("what is compared, the first with each of the others")
+    table.add_column("description and cases (the first case is the baseline)")
     for part in Part:
-        words = f"; with --only some of {', '.join(NAMES)}" if part is Part.GOALS else ""
-        table.add_row(part.value, f"a part of make bench{words}")
+        words = f"; --only selects from {', '.join(NAMES)}" if part is Part.GOALS else ""
+        table.add_row(part.value, f"part of make bench{words}")
     for comparison in COMPARISONS:
-        cases = "; ".join(case.name for case in comparison.cases)
+        cases = "; ".join(label(case.name) for case in comparison.cases)
         table.add_row(comparison.name, f"{comparison.about}. {cases}")
     return table
 
 
 def compare(name: str, memory_bytes: int, rounds: int, note: Note) -> Came:
-    """One named comparison."""
+    """Run one named comparison."""
     with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
         work = comparing.compared(BY_NAME[name], memory_bytes, rounds, Path(folder), note)
         found = uvloop.run(work)
@@ -108,10 +105,12 @@ def run(
     as_json: bool,
     only: str = "",
 ) -> None:
-    """Pages and migrations are held against a bare send/recv loop and against QEMU, heartbeats
-    against a control, failovers against the sum of their parts in docs/concepts/protocol.md, our
-    iSCSI target and initiator against others, redirected I/O against direct, a large cluster at
-    rest against what it may cost.
+    """Run the named benchmarks, print their tables and write the requested files.
+
+    Page transfer and migrations are compared with a bare send/recv loop and QEMU, heartbeats with a
+    control, failovers with the bounds in docs/concepts/protocol.md, the iSCSI target and initiator
+    with third-party ones, redirected I/O with direct I/O, and a large idle cluster with a CPU
+    budget.
     """
     aloud, out = rich.console.Console(stderr=True), _console(quiet=as_json)
     memory_bytes, machine = size_of(memory), Machine.this()
@@ -128,7 +127,7 @@ def run(
         sections += came.sections
         for table in came.tables:
             out.print(table)
-        # Written again after each, so that a run that is broken off leaves what it has.
+        # Rewrite after each benchmark so that an interrupted run keeps its results.
         if html_file is not None:
             html_file.write_text(page(TITLE, machine, shlex.join(sys.argv), sections))
         if json_file is not None:

@@ -1,4 +1,4 @@
-"""Debian's tgtd, a target that we did not write, in the foreground: for tests and benchmarks."""
+"""Run Debian's tgtd, a third-party iSCSI target, in the foreground for tests and benchmarks."""
 
 import os
 import shutil
@@ -19,16 +19,16 @@ LOOK_EVERY_S = 0.005
 
 
 def program(name: str) -> str:
-    """Where it is: Debian keeps it where only root's PATH looks. Raises FileNotFoundError."""
+    """Return the path of `name`, also searching the sbin directories. Raise FileNotFoundError."""
     found = shutil.which(name, path=f"{os.environ.get('PATH', os.defpath)}:/usr/sbin:/sbin")
     if found is None:
-        raise FileNotFoundError(f"There is no {name} here: install Debian's package tgt.")
+        raise FileNotFoundError(f"{name} is not installed: install the Debian package tgt.")
     return found
 
 
 @dataclass(slots=True)
 class Tgtd:
-    """One running tgtd."""
+    """A running tgtd."""
 
     process: subprocess.Popen[bytes]
     ports: tuple[int, ...]
@@ -36,7 +36,7 @@ class Tgtd:
     control: int
 
     def tell(self, *words: str) -> str:
-        """`tgtadm` with these words."""
+        """Run `tgtadm` with these arguments and return its output."""
         command = [program("tgtadm"), "-C", str(self.control), "--lld", "iscsi", *words]
         done = subprocess.run(command, env=self.environment, capture_output=True, text=True)
         if done.returncode:
@@ -44,13 +44,13 @@ class Tgtd:
         return done.stdout
 
     def end(self) -> None:
-        """It ignores SIGTERM while it has targets."""
+        """Kill tgtd, which ignores SIGTERM while it has targets."""
         self.process.kill()
         self.process.wait()
 
 
 def free_ports(count: int) -> tuple[int, ...]:
-    """Ports that were free a moment ago; tgtd cannot choose one itself."""
+    """Return ports that were just free; tgtd cannot choose one itself."""
     socks = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
     ports = tuple(sock.getsockname()[1] for sock in socks)
     for sock in socks:
@@ -75,7 +75,7 @@ def _begun(folder: Path, portals: int) -> Tgtd:
 
 
 def _listens(tgtd: Tgtd) -> bool:
-    """A bind that failed is only logged, so tgtd is asked which portals it has."""
+    """Return whether tgtd lists all its portals. It only logs a failed bind."""
     end = time.monotonic() + READY_S
     while time.monotonic() < end and tgtd.process.poll() is None:
         with suppress(RuntimeError):
@@ -93,7 +93,7 @@ def tgtd(
     credentials: Credentials | None = None,
     digests: str = "",
 ) -> Iterator[Tgtd]:
-    """A target with these LUNs from 1 on (0 is its controller)."""
+    """Run a target with LUNs of these sizes, numbered from 1 (LUN 0 is the controller)."""
     running = _begun(folder, portals)
     try:
         target = ("--mode", "target", "--tid", "1")

@@ -1,7 +1,7 @@
-"""The control of the heartbeat check: an agent that sends its pages on the event loop.
+"""The negative control of the heartbeat benchmark: an agent that sends pages on the event loop.
 
-`python -m lab.bench.cluster.control_agent` takes the words of `python -m agent`. With it the check
-must fail, or it would prove nothing.
+It takes the same arguments as `python -m agent`. The check must fail with this agent, or it proves
+nothing.
 """
 
 import sys
@@ -13,7 +13,7 @@ from protocol.messages import RoundRecord
 
 
 class SourceOnLoop(Source):
-    """Wrong on purpose: while a round is sent, nothing else of the agent runs."""
+    """A deliberately faulty source that blocks the event loop while it sends a round."""
 
     async def _pass(self, going: Outgoing, work: Callable[[], RoundRecord]) -> RoundRecord:
         return work()

@@ -1,8 +1,8 @@
 """Measure how long VMs are down after their node dies, for each quorum mode.
 
-The times are compared with the bounds in docs/concepts/protocol.md, "How long a failover takes".
-An agent is killed with SIGKILL. What then happened is read from what no agent says: the event log,
-and the shared memory of the VMs' workers, old and new, all on this machine's CLOCK_BOOTTIME.
+The times are compared with the bounds in docs/concepts/protocol.md, "How long a failover takes". An
+agent is killed with SIGKILL. Times come from the event log and from the shared memory of the old
+and new VM workers, all on CLOCK_BOOTTIME, rather than from agent reports.
 """
 
 import asyncio
@@ -34,14 +34,15 @@ from lab.polling import until
 from lab.recording.worker_probe import WorkerProbe, all_workers
 from protocol.io.clock import boottime
 from protocol.names import QuorumMode, Timing
+from protocol.units import plural
 
 TIMING = Timing(delay_s=0.25, threshold=3)
-"""The shortest SameSubnetDelay of the field, and its smallest threshold."""
+"""The smallest SameSubnetDelay and SameSubnetThreshold that Windows allows."""
 
 COUNTS = (1, 10, 100)
 VM_BYTES = 1 << 20
 GUEST = "uniform:rate=64KiB/s"
-"""Little work, so that the machine is not what is measured; but a guest that shows that it runs."""
+"""Enough work to show that the guest runs, but too little to load the machine."""
 
 NODE_REMOVED = 1135
 WITHIN_S = 120.0
@@ -50,22 +51,22 @@ NAN = float("nan")
 
 @dataclass(frozen=True, slots=True)
 class Failover:
-    """One death, in seconds from the kill on."""
+    """One failover, with times in seconds since the kill."""
 
     case: Case
     vms: int
     decided_s: float
-    """A view without the node was written: it is taken for dead."""
+    """A view without the node was proposed."""
 
     held_s: float
-    """That view holds: event 1135."""
+    """That view was committed (event 1135)."""
 
     first_s: float
     last_s: float
-    """The first and the last guest ran elsewhere."""
+    """When the first and the last guest ran on another node."""
 
     wrong: tuple[str, ...]
-    """VMs that did not run exactly once, each with what was found."""
+    """A message for each VM that did not run exactly once."""
 
     @property
     def trouble(self) -> str | None:
@@ -75,9 +76,9 @@ class Failover:
         if self.wrong:
             return self.wrong[0]
         if self.held_s > view_s:
-            return f"the view held after {self.held_s:.2f} s; {view_s:.2f} s may be"
+            return f"the view was committed after {self.held_s:.2f} s; the limit is {view_s:.2f} s"
         if self.last_s > running_s:
-            return f"all VMs ran after {self.last_s:.2f} s; {running_s:.2f} s may be"
+            return f"all VMs ran after {self.last_s:.2f} s; the limit is {running_s:.2f} s"
         return None
 
 
@@ -94,7 +95,7 @@ async def failovers(
     counts: Sequence[int] = COUNTS,
     modes: Sequence[tuple[QuorumMode, int]] = MODES,
 ) -> list[Failover]:
-    """Every case in turns, `rounds` times each, in one lab for each mode."""
+    """Run every case `rounds` times, interleaved, with one lab per quorum mode."""
     found = []
     for mode, nodes in modes:
         both = cases(mode, nodes)
@@ -108,14 +109,14 @@ async def failovers(
         )
         async with running(topology, Home(folder / mode.value)) as cluster:
             for nth, vms, case in itertools.product(range(rounds), counts, both):
-                note(f"{case}, with {vms} VMs, round {nth + 1} of {rounds}")
+                note(f"{case}, with {plural(vms, 'VM')}, round {nth + 1} of {rounds}")
                 try:
                     one = await _once(cluster, case, vms)
                     found.append(one)
-                    verdict = one.trouble or "within the sum"
+                    verdict = one.trouble or "within bounds"
                     note(f"  view {one.held_s:.2f} s, all run {one.last_s:.2f} s: {verdict}")
                 except LabError as exc:
-                    # What was waited for did not come; the rest of this lab would tell nothing.
+                    # After a timeout, further results from this lab would be meaningless.
                     found.append(Failover(case, vms, NAN, NAN, NAN, NAN, (str(exc),)))
                     break
     return found
@@ -149,7 +150,7 @@ async def _once(cluster: Cluster, case: Case, vms: int) -> Failover:
 
 
 async def _victim(cluster: Cluster, case: Case) -> str:
-    """The node that is to die, once somebody holds the witness."""
+    """Choose the node to kill, waiting for the witness to have a holder if there is one."""
     nodes = [node.name for node in cluster.lab.nodes]
     if not case.has_witness:
         return nodes[0]
@@ -159,16 +160,16 @@ async def _victim(cluster: Cluster, case: Case) -> str:
         holder = witness and witness["holder"]
         return None if holder is None else str(holder)
 
-    holder = await until("nobody took the witness", look, WITHIN_S)
+    holder = await until("no node acquired the witness", look, WITHIN_S)
     return holder if case.dies is Dies.HOLDER else next(n for n in nodes if n != holder)
 
 
-# ---- what is seen from outside
+# ---- observation
 
 
 @contextlib.contextmanager
 def seen(cluster: Cluster) -> Iterator[dict[str, list[WorkerProbe]]]:
-    """The workers of all VMs, whose memory stays readable for as long as the context lasts."""
+    """Yield probes on the workers of all VMs. Their memory stays readable inside the context."""
     found = all_workers(cluster.lab)
     try:
         yield found
@@ -178,7 +179,7 @@ def seen(cluster: Cluster) -> Iterator[dict[str, list[WorkerProbe]]]:
 
 
 class Worker(Protocol):
-    """What of a worker says whether its guest ran twice; times on CLOCK_BOOTTIME."""
+    """The worker state that shows whether a guest ran twice. Times are on CLOCK_BOOTTIME."""
 
     node: str
 
@@ -193,15 +194,18 @@ class Worker(Protocol):
 
 
 def why_wrong(vm: str, node: str, before: Sequence[Worker], after: Sequence[Worker]) -> str:
-    """Why this VM does not run elsewhere exactly once; empty if it does."""
+    """Return an error message unless the VM runs exactly once, on another node; otherwise ""."""
     now = [witness for witness in after if witness.runs]
     if [witness for witness in before if witness.runs]:
         return f"{vm} still runs on {node}, which was killed"
     if len(now) != 1 or now[0].node == node:
         where = ", ".join(witness.node for witness in now)
-        return f"{vm} runs {len(now)} times after {node} was killed ({where or 'nowhere'})"
+        return (
+            f"{vm} has {plural(len(now), 'running instance')} after {node} was killed "
+            f"({where or 'nowhere'})"
+        )
     if max(witness.beat_s for witness in before) > now[0].changed_s:
-        return f"{vm} ran on {now[0].node} before it had ended on {node}"
+        return f"{vm} ran on {now[0].node} before it had stopped on {node}"
     return ""
 
 
@@ -210,7 +214,7 @@ def _began_s(witnesses: Sequence[WorkerProbe]) -> float:
 
 
 async def _decided(cluster: Cluster, view: int) -> float:
-    """When a newer view was written, as closely as one may look without being in the way."""
+    """Poll for a view newer than `view` and return when it was first seen."""
 
     async def look() -> float | None:
         now = (await cluster.api.get("/status"))["view"]
@@ -220,7 +224,7 @@ async def _decided(cluster: Cluster, view: int) -> float:
 
 
 async def _held(cluster: Cluster, known: int, node: str) -> float:
-    """When a view without the node held, as the event log says; both clocks are of one machine."""
+    """Return when a view without the node was committed, according to the event log."""
 
     async def look() -> float | None:
         for event in await cluster.api.get("/log", after=known, limit=1000):
@@ -237,19 +241,20 @@ async def _all_run(cluster: Cluster, names: Sequence[str], node: str) -> None:
         back = [row for row in map(rows.__getitem__, names) if _is_back(row, node)]
         return True if len(back) == len(names) else None
 
-    await until(f"not all VMs of {node} came back", _patient(look), WITHIN_S)
+    await until(f"not all VMs of {node} failed over", _patient(look), WITHIN_S)
 
 
 def _is_back(row: dict[str, Any], node: str) -> bool:
     return bool(row["state"] == "Online" and row["node"] != node and row["steps"] > 0)
 
 
-# ---- for the next round
+# ---- set-up and clean-up
 
 
 async def _all_work(cluster: Cluster, names: Sequence[str], node: str) -> None:
-    """The VMs, at work on `node`. With so short a lease a leader may resign while the machine is
-    busy; whoever has asked then looks, and asks again.
+    """Create the VMs on `node` and wait until they run.
+
+    With such a short lease the leader may resign on a busy machine, so requests are retried.
     """
 
     async def look() -> bool | None:
@@ -260,7 +265,7 @@ async def _all_work(cluster: Cluster, names: Sequence[str], node: str) -> None:
                 await cluster.api.post("/vms", {"name": name, **asked})
         return True if all(steps.get(name, 0) > 0 for name in names) else None
 
-    await until(f"not all VMs got to work on {node}", _patient(look), WITHIN_S)
+    await until(f"not all VMs started on {node}", _patient(look), WITHIN_S)
 
 
 async def _all_gone(cluster: Cluster, names: Sequence[str]) -> None:
@@ -273,11 +278,11 @@ async def _all_gone(cluster: Cluster, names: Sequence[str]) -> None:
                 await cluster.api.post(f"/vms/{name}/stop")
         return None if states.keys() & set(names) else True
 
-    await until("the VMs did not go", _patient(look), WITHIN_S)
+    await until("the VMs were not deleted", _patient(look), WITHIN_S)
 
 
 def _patient(look: Callable[[], Awaitable[bool | None]]) -> Callable[[], Awaitable[bool | None]]:
-    """Looks not too often, since a picture of many VMs has its price; a refusal is no answer."""
+    """Wrap `check` to retry on API errors and to poll less often, as listing many VMs is costly."""
 
     async def patient() -> bool | None:
         with contextlib.suppress(ShellError):
@@ -290,17 +295,17 @@ def _patient(look: Callable[[], Awaitable[bool | None]]) -> Callable[[], Awaitab
 
 
 async def _tidy(cluster: Cluster, names: Sequence[str], node: str) -> None:
-    """No VM is left, and the node is back."""
+    """Delete the VMs and restart the node."""
     await _all_gone(cluster, names)
     cluster.lab = await restart_node(cluster.lab, node)
     await cluster.until_node(node, "Up", WITHIN_S)
 
 
-# ---- told
+# ---- output
 
 
 def rows(found: Sequence[Failover]) -> Iterator[tuple[str, ...]]:
-    """For each case and number of VMs: the medians with their spread, and the bounds."""
+    """Yield a table row with medians, ranges and bounds for each case and VM count."""
     order = sorted(found, key=lambda one: (str(one.case), one.vms))
     for (case, vms), group in itertools.groupby(order, key=lambda one: (one.case, one.vms)):
         same = list(group)
@@ -319,7 +324,7 @@ def rows(found: Sequence[Failover]) -> Iterator[tuple[str, ...]]:
 
 
 def spread(figures: Sequence[float]) -> str:
-    """The median with the least and the most; of a round that failed there are none."""
+    """Format the median and range, ignoring failed rounds."""
     figures = [figure for figure in figures if not math.isnan(figure)]
     if not figures:
         return "-"
@@ -327,7 +332,7 @@ def spread(figures: Sequence[float]) -> str:
 
 
 def as_data(found: Sequence[Failover]) -> list[dict[str, Any]]:
-    """One entry for each round; what could not be measured is null."""
+    """Return one entry per round, with null for values that could not be measured."""
     return [
         {
             **{key: _known(value) for key, value in asdict(one).items()},

@@ -1,9 +1,8 @@
-"""How long a failover may take: the sum of docs/concepts/protocol.md, for each case that is
-measured.
+"""Upper bounds on failover time for each measured case, as derived in docs/concepts/protocol.md.
 
-The sum is of clocks alone and reaches up to where a VM is told to start. What comes then takes the
-machine its time: an allowance for a guest's process, and one for each VM, as they are written to
-the store one after the other.
+The protocol bound depends only on timers and ends when a VM is ordered to start. Two allowances
+cover the rest: one for starting a guest process, and one per VM, because VMs are written to the
+store sequentially.
 """
 
 import enum
@@ -12,14 +11,14 @@ from dataclasses import dataclass
 from protocol.names import QuorumMode, Timing
 
 BEGIN_S = 0.5
-"""From being told to start until the guest runs."""
+"""The allowance from the start order until the guest runs."""
 
 EACH_S = 0.03
-"""What each VM takes besides: its transaction, and its share of two cores."""
+"""The allowance per VM for its transaction and its share of two cores."""
 
 
 class Dies(enum.Enum):
-    """Which node is killed; it has all the VMs."""
+    """Which node is killed. It hosts all the VMs."""
 
     ANY = "a node"
     HOLDER = "the witness's holder"
@@ -28,7 +27,7 @@ class Dies(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """A cluster, and the node of it that dies."""
+    """A cluster configuration and the node to kill."""
 
     mode: QuorumMode
     nodes: int
@@ -40,7 +39,7 @@ class Case:
 
     @property
     def arbitrates(self) -> bool:
-        """The dead node took a vote with it that the others need: that of the witness."""
+        """Whether the survivors need the witness vote that the dead node held."""
         each = 0 if self.mode is QuorumMode.DISK_ONLY else 1
         needed = (each * self.nodes + self.has_witness) // 2 + 1
         return self.dies is Dies.HOLDER and each * (self.nodes - 1) < needed
@@ -64,7 +63,7 @@ def cases(mode: QuorumMode, nodes: int) -> tuple[Case, ...]:
 
 
 def parts(case: Case, timing: Timing) -> dict[str, float]:
-    """The summands, from the death of the node until its VMs are told to start elsewhere."""
+    """Return the terms of the bound, from the node's death until its VMs are ordered to start."""
     drift = (1 + timing.drift_rate) / (1 - timing.drift_rate)
     if case.arbitrates:
         first = {
@@ -76,15 +75,15 @@ def parts(case: Case, timing: Timing) -> dict[str, float]:
             "detection": timing.support_s + timing.delay_s,
             "promises": timing.outlast_s - timing.support_s,
         }
-    # A node that nobody hears is no broken link, so there is no regroup; and nothing is fenced.
+    # A fully silent node is not a link failure, so there is no regroup. Nothing is fenced.
     return {**first, "view": timing.delay_s, "start": timing.delay_s}
 
 
 def until_view_s(case: Case, timing: Timing) -> float:
-    """When a view without the dead node holds, at the latest."""
+    """Return the bound on committing a view without the dead node."""
     return sum(seconds for part, seconds in parts(case, timing).items() if part != "start")
 
 
 def until_running_s(case: Case, timing: Timing, vms: int) -> float:
-    """When so many VMs of the dead node run elsewhere, at the latest."""
+    """Return the bound on running `vms` VMs of the dead node elsewhere."""
     return sum(parts(case, timing).values()) + BEGIN_S + vms * EACH_S

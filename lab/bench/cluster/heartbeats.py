@@ -1,7 +1,7 @@
-"""Whether heartbeats suffer from migrations: the gaps between them, while VMs move back to back.
+"""Measure the gaps between heartbeats during back-to-back migrations.
 
-Every agent writes down each heartbeat that arrives (`--beat-log`); a gap lies between two arrivals
-on one route, which is a receiver, a network and a sender.
+Each agent logs every heartbeat it receives (`--beat-log`). A gap is the time between two arrivals
+on one route, that is, one receiver, network and sender.
 """
 
 import asyncio
@@ -22,7 +22,7 @@ from lab.deploy.launch import Programs
 from lab.errors import LabError
 from lab.home import Home
 from protocol.io.clock import boottime
-from protocol.units import exact_size
+from protocol.units import exact_size, plural
 
 GIB = 1024**3
 DELAY_S = 0.25
@@ -38,10 +38,10 @@ CONTROL = (sys.executable, "-m", "lab.bench.cluster.control_agent")
 
 @dataclass(frozen=True, slots=True)
 class Load:
-    """What moves meanwhile: one VM of each size, in turns, for so long.
+    """The migration load: one VM of each size, migrated alternately for `seconds`.
 
-    `share` of the gaps must be short. In a short measurement of few gaps it is less than 99.9 %, or
-    it would be all of them.
+    `share` is the fraction of gaps that must be short. Short runs need less than 99.9 %, which
+    would otherwise cover every gap.
     """
 
     seconds: float
@@ -51,9 +51,11 @@ class Load:
 
 @dataclass(frozen=True, slots=True)
 class Beats:
-    """What was measured. `long_s`: the load's share of the gaps is not longer than this. `downs`:
-    nodes that were removed, and routes silent for the whole threshold.
-    `quorum_losses` are of the coordinator, which hears nodes on the control link.
+    """Heartbeat statistics.
+
+    `long_s` is the gap at the percentile `load.share`. `downs` lists removed nodes and routes that
+    were silent for the whole threshold. `quorum_losses` counts those of the coordinator, which
+    monitors nodes on the control link.
     """
 
     load: Load
@@ -69,15 +71,17 @@ class Beats:
 
     @property
     def suffer(self) -> str | None:
-        """Why migrations hurt heartbeats, as a sentence; None if they do not."""
+        """A message on how migrations disrupted heartbeats, or None if they did not."""
         limit_s = GAP_MAX_DELAYS * DELAY_S
         if self.downs:
-            return f"While VMs moved: {'; '.join(self.downs)}"
+            return f"During migrations: {'; '.join(self.downs)}"
         if self.quorum_losses:
-            return f"The coordinator lost its quorum {self.quorum_losses} times."
+            return f"The coordinator lost quorum {plural(self.quorum_losses, 'time')}."
         if self.long_s >= limit_s:
             share = f"{self.load.share * 100:g} %"
-            return f"{share} of the gaps are up to {self.long_s:.3f} s; {limit_s:.3f} s may be."
+            return (
+                f"{share} of the gaps are up to {self.long_s:.3f} s; the limit is {limit_s:.3f} s."
+            )
         return None
 
     def as_data(self) -> dict[str, Any]:
@@ -85,7 +89,9 @@ class Beats:
 
 
 def full_load() -> Load:
-    """60 s of 1 and 8 GiB; of less than 8 where the machine has no room for two of them."""
+    """Return a 60 s load of a 1 GiB and an 8 GiB VM; the latter shrinks if two copies do not
+    fit.
+    """
     room = (available_bytes() - 4 * GIB) // 2
     large = min(8 * GIB, room // GIB * GIB)
     if large < 2 * GIB:
@@ -99,7 +105,7 @@ async def beats_under(
     note: Callable[[str], None],
     agent: Sequence[str] = PRODUCT,
 ) -> Beats:
-    """Move VMs back to back on three nodes and see what that does to heartbeats."""
+    """Migrate VMs back to back across three nodes and measure the heartbeat gaps."""
     logs = folder / "beats"
     logs.mkdir(mode=0o700, parents=True)
     memory = exact_size(sum(load.memory_bytes) + GIB)
@@ -113,7 +119,7 @@ async def beats_under(
             note(f"{vm}: filling {exact_size(size)}")
             await cluster.create(vm, str(size), NODES[0], within_s=FILLED_WITHIN_S)
         began_s, known = boottime(), len(await cluster.events())
-        note(f"moving them for {load.seconds:g} s")
+        note(f"migrating for {load.seconds:g} s")
         moved = await _move(cluster, vms, load)
         ended_s = boottime()
         events = (await cluster.events())[known:]
@@ -127,13 +133,13 @@ def beats_of(
     moved: Sequence[int],
     events: Sequence[Data],
 ) -> Beats:
-    """What the logs of arrivals and the cluster's events tell of that time."""
+    """Compute the statistics for an interval from the heartbeat logs and cluster events."""
     began_s, ended_s = between_s
     downs = [event["text"] for event in events if event["id"] == NODE_REMOVED]
     gaps = sorted(gaps_of(logs, began_s, ended_s))
     silent = sum(gap > DELAY_S * THRESHOLD for gap in gaps)
     if silent:
-        downs.append(f"{silent} times a route was silent for the whole threshold.")
+        downs.append(f"A route was silent for the whole threshold {plural(silent, 'time')}.")
     return Beats(
         load,
         ended_s - began_s,
@@ -149,7 +155,10 @@ def beats_of(
 
 
 async def _move(cluster: Cluster, vms: Sequence[str], load: Load) -> list[int]:
-    """Bytes on the wire of each migration that was completed. One that fails is not a verdict."""
+    """Migrate repeatedly and return the bytes sent by each finished migration.
+
+    Errors are ignored.
+    """
     moved: list[int] = []
     until_s = time.monotonic() + load.seconds
     with contextlib.suppress(TimeoutError):
@@ -161,7 +170,7 @@ async def _move(cluster: Cluster, vms: Sequence[str], load: Load) -> list[int]:
                 there = NODES[(NODES.index(here) + 1) % len(NODES)]
                 try:
                     record = await cluster.ended(await cluster.migrate(vm, there), ENDED_WITHIN_S)
-                except (LabError, ShellError):  # a control may lose nodes, which is what it shows
+                except (LabError, ShellError):  # the control is expected to lose nodes
                     await asyncio.sleep(DELAY_S)
                 else:
                     moved.append(record["wire_bytes"])
@@ -169,7 +178,7 @@ async def _move(cluster: Cluster, vms: Sequence[str], load: Load) -> list[int]:
 
 
 def gaps_of(logs: Path, from_s: float, to_s: float) -> list[float]:
-    """Seconds between two arrivals on each route, within that time."""
+    """Return the gaps on all routes within the interval, in seconds."""
     found: list[float] = []
     for log in sorted(logs.iterdir()):
         arrivals: dict[tuple[str, str], list[float]] = {}
@@ -178,8 +187,8 @@ def gaps_of(logs: Path, from_s: float, to_s: float) -> list[float]:
             if from_s <= float(at) <= to_s:
                 arrivals.setdefault((network, sender), []).append(float(at))
         for times in arrivals.values():
-            edges = (*times, to_s)  # a route that fell silent has a gap up to the end
+            edges = (*times, to_s)  # a silent route's gap extends to the end
             found += [later - earlier for earlier, later in itertools.pairwise(edges)]
     if not found:
-        raise LabError("no heartbeat was written down")
+        raise LabError("no heartbeat was logged")
     return found

@@ -1,8 +1,8 @@
-"""Heartbeats beside migrations on one wire of 1 Gbit/s, with classes of traffic and without.
+"""Measure heartbeats that share a 1 Gbit/s link with migrations, with and without traffic classes.
 
-Four nodes on the fabric netns have one network for everything. Two pairs of them move VMs to and
-fro, each over eight streams that would take ten times the wire; a class for heartbeats is what
-keeps nodes from being taken for dead.
+Four nodes on the netns fabric use one network for everything. Two pairs migrate VMs back and forth,
+each over eight streams that could fill the link ten times over. A traffic class for heartbeats
+keeps the nodes from being declared down.
 """
 
 import asyncio
@@ -32,19 +32,19 @@ WITH, WITHOUT = "with classes", "without"
 
 @dataclass(slots=True)
 class Shared:
-    """What became of heartbeats, by whether there were classes."""
+    """Heartbeat statistics with and without traffic classes."""
 
     found: dict[str, Beats] = field(default_factory=dict)
 
     @property
     def verdict(self) -> str:
-        """Without classes something must suffer, or the wire was not full enough to tell."""
+        """The verdict; inconclusive unless heartbeats degrade without classes."""
         kept, bare = self.found[WITH], self.found[WITHOUT]
         if kept.downs:
             return f"missed: {'; '.join(kept.downs)}"
         if bare.downs or bare.longest_s > 2 * kept.longest_s:
-            return "held: classes keep nodes alive that others would lose"
-        return "inconclusive: without classes heartbeats came as well"
+            return "held: heartbeats degrade only without traffic classes"
+        return "inconclusive: heartbeats did not degrade without traffic classes"
 
     def as_data(self) -> dict[str, Any]:
         found = {name: beats.as_data() for name, beats in self.found.items()}
@@ -52,7 +52,7 @@ class Shared:
 
 
 def topology(*, with_classes: bool) -> Topology:
-    """The one that is shipped, or the same wire with a single queue."""
+    """Return the bundled one-wire topology, optionally with a single queue."""
     shipped = find_topology("one-wire").called("bench-one-wire")
     lan = shipped.networks["lan"].model_copy(update={} if with_classes else {"classes": {}})
     timing = shipped.timing.model_copy(update={"delay": DELAY_S, "threshold": THRESHOLD})
@@ -60,10 +60,10 @@ def topology(*, with_classes: bool) -> Topology:
 
 
 async def on_one_wire(folder: Path, note: Callable[[str], None]) -> Shared:
-    """Both, one after the other; LabError where the fabric netns cannot be had."""
+    """Measure both variants in sequence. Raise LabError if the netns fabric is unavailable."""
     shared = Shared()
     for name in (WITH, WITHOUT):
-        note(f"{MIGRATIONS} migrations on one wire, {name}")
+        note(f"{MIGRATIONS} migrations on one link, {name}")
         shared.found[name] = await _beats(folder / name.replace(" ", "-"), name == WITH)
     return shared
 
@@ -85,7 +85,7 @@ async def _beats(folder: Path, with_classes: bool) -> Beats:
 
 
 async def _to_and_fro(cluster: Cluster, vm: str, pair: Sequence[str]) -> list[int]:
-    """Bytes on the wire of each migration that was completed; a node that was lost costs some."""
+    """Migrate back and forth and return the bytes sent by each completed migration."""
     moved = []
     for number in range(MIGRATIONS // len(PAIRS)):
         body = {"to": pair[(number + 1) % 2], "streams": STREAMS, "checksum": False}
@@ -101,13 +101,13 @@ async def _to_and_fro(cluster: Cluster, vm: str, pair: Sequence[str]) -> list[in
 
 def as_table(shared: Shared) -> rich.table.Table:
     table = rich.table.Table(
-        title=f"Heartbeats beside {MIGRATIONS} migrations on one wire of 1 Gbit/s",
+        title=f"Heartbeats during {MIGRATIONS} migrations on one 1 Gbit/s link",
         caption=shared.verdict,
     )
-    table.add_column("heartbeats have")
-    for heading in ("migrations", "median gap, s", "p99.9, s", "longest, s", "taken for dead"):
+    table.add_column("variant")
+    for heading in ("migrations", "median gap, s", "p99.9, s", "longest, s", "declared down"):
         table.add_column(heading, justify="right")
     for name, beats in shared.found.items():
         gaps = [f"{gap:.3f}" for gap in (beats.median_s, beats.long_s, beats.longest_s)]
-        table.add_row(name, str(beats.migrations), *gaps, "; ".join(beats.downs) or "nobody")
+        table.add_row(name, str(beats.migrations), *gaps, "; ".join(beats.downs) or "none")
     return table

@@ -1,7 +1,6 @@
-"""What a large cluster costs at rest: 64 control links, half of them of real agents, 1000 idle VMs.
+"""Measure the idle cost of a cluster of 64 nodes, half of them synthetic, with 1000 idle VMs.
 
-Nothing happens, and that is measured: the coordinator's share of a core, that of an agent, and that
-nobody is taken for dead meanwhile.
+Reports the CPU use of the coordinator and the agents, and checks that no node is declared down.
 """
 
 import asyncio
@@ -24,14 +23,15 @@ from lab.recording.worker_probe import cpu_s, pss_bytes
 from lab.topology.topology import Topology, parse_topology
 from protocol.io.clock import boottime
 from protocol.names import NetworkName, NodeName
+from protocol.units import plural
 
 DELAY_S, THRESHOLD = 1.0, 5
-"""SameSubnetDelay and SameSubnetThreshold as the field has them by default."""
+"""The Windows defaults for SameSubnetDelay and SameSubnetThreshold."""
 
 CPU_MAX = 0.25
 NODE_REMOVED, QUORUM_LOST = 1135, 1177
 SYNTHETIC_HOST = 101
-"""The last octet of the first synthetic node; the real ones have those from 1 on."""
+"""The last octet of the first synthetic node. Real nodes are numbered from 1."""
 
 VM_BYTES = 1 << 20
 NODE_BYTES = 256 << 20
@@ -41,12 +41,12 @@ UP_WITHIN_S = 120.0
 ONLINE_WITHIN_S = 300.0
 SETTLE_S = 10.0
 LOOK_EVERY_S = 0.5
-"""A picture of so many VMs takes the coordinator its time."""
+"""Listing this many VMs is costly for the coordinator."""
 
 
 @dataclass(frozen=True, slots=True)
 class Size:
-    """How large the cluster is, and for how long it is watched; `slices` give the spread."""
+    """The cluster size and measurement time, which is split into `slices` to give a range."""
 
     real: int = 32
     synthetic: int = 32
@@ -61,7 +61,9 @@ FULL = Size()
 
 @dataclass(frozen=True, slots=True)
 class Rest:
-    """Shares of one core: of the coordinator in each slice of the time, and of each real agent."""
+    """CPU use as a fraction of one core: the coordinator's per time slice, and each real
+    agent's.
+    """
 
     size: Size
     coordinator: tuple[float, ...]
@@ -77,15 +79,15 @@ class Rest:
 
     @property
     def trouble(self) -> str | None:
-        """Why this cluster is too much, as a sentence; None if it is not."""
+        """A message on why the cluster fails the check, or None if it passes."""
         if self.downs:
-            return f"While nothing happened: {'; '.join(self.downs)}"
+            return f"While idle: {'; '.join(self.downs)}"
         if self.quorum_losses:
-            return f"The coordinator lost its quorum {self.quorum_losses} times."
+            return f"The coordinator lost quorum {plural(self.quorum_losses, 'time')}."
         if self.online < self.size.vms:
             return f"Only {self.online} of {self.size.vms} VMs are Online."
         if self.share >= CPU_MAX:
-            return f"The coordinator took {self.share:.0%} of a core; {CPU_MAX:.0%} may be."
+            return f"The coordinator used {self.share:.0%} of a core; the limit is {CPU_MAX:.0%}."
         return None
 
     def as_data(self) -> dict[str, Any]:
@@ -93,7 +95,7 @@ class Rest:
 
 
 def topology(size: Size) -> Topology:
-    """The real nodes of it; the synthetic ones are not started by the lab."""
+    """Return the topology of the real nodes. The lab does not start the synthetic ones."""
     networks = ", ".join(
         f"net{number}: {{subnet: 10.0.{number}.0/24}}" for number in range(1, size.networks + 1)
     )
@@ -107,7 +109,7 @@ def topology(size: Size) -> Topology:
 
 
 def places(record: LabRecord, count: int) -> tuple[Place, ...]:
-    """Addresses beside those of the lab's own first node, on the same networks."""
+    """Assign addresses to `count` synthetic nodes on the networks of the lab's first node."""
     near = record.nodes[0].addresses
 
     def addresses(nth: int) -> Iterator[tuple[NetworkName, str]]:
@@ -122,7 +124,7 @@ def places(record: LabRecord, count: int) -> tuple[Place, ...]:
 
 @contextlib.asynccontextmanager
 async def crowded(size: Size, folder: Path, note: Callable[[str], None]) -> AsyncIterator[Cluster]:
-    """The cluster of all nodes, the real and the others, formed and Up."""
+    """Yield a formed cluster in which all real and synthetic nodes are up."""
     home, chosen = Home(folder / "home"), topology(size)
     note(f"starting {size.real} agents")
     record = await start_lab(chosen, home, ANY_PORT, Programs())
@@ -155,7 +157,7 @@ async def _form(api: Client, names: Sequence[str], note: Callable[[str], None]) 
         states = {row["name"]: row["state"] for row in await api.get("/nodes")}
         return True if all(states.get(name) == "Up" for name in names) else None
 
-    await until("not all nodes were heard", all_heard, HEARD_WITHIN_S)
+    await until("not all nodes connected", all_heard, HEARD_WITHIN_S)
     note(f"forming a cluster of {len(names)} nodes")
     asked = {"name": "scale", "nodes": names, "delay_s": DELAY_S, "threshold": THRESHOLD}
     await api.post("/cluster", asked)
@@ -163,7 +165,7 @@ async def _form(api: Client, names: Sequence[str], note: Callable[[str], None]) 
 
 
 async def _create(cluster: Cluster, count: int, note: Callable[[str], None]) -> None:
-    """Idle guests on the real agents in turns: each has its memory, and needs no process."""
+    """Create idle VMs round-robin on the real agents. Each has memory but needs no process."""
     note(f"creating {count} VMs")
     nodes, room = cluster.lab.nodes, asyncio.Semaphore(CREATES_AT_ONCE)
 
@@ -186,14 +188,14 @@ async def _online(cluster: Cluster) -> int:
 
 
 async def at_rest(size: Size, folder: Path, note: Callable[[str], None]) -> Rest:
-    """Build the cluster, leave it alone, and read what the kernel has counted meanwhile."""
+    """Build the cluster, leave it idle and read the kernel's CPU counters."""
     async with crowded(size, folder, note) as cluster:
         await _create(cluster, size.vms, note)
         await asyncio.sleep(SETTLE_S)
         coordinator = cluster.lab.coordinators[0].process
         agents = [(node.process, *family(node.process)) for node in cluster.lab.nodes]
         known = (await cluster.api.get("/log", limit=1))[-1]["index"]
-        note(f"leaving it alone for {size.seconds:g} s")
+        note(f"idling for {size.seconds:g} s")
         shares = []
         began_s, before = boottime(), [sum(map(cpu_s, each)) for each in agents]
         for _ in range(size.slices):
@@ -215,7 +217,7 @@ async def at_rest(size: Size, folder: Path, note: Callable[[str], None]) -> Rest
 
 
 def in_words(rest: Rest) -> list[tuple[str, str]]:
-    """The rows of the table."""
+    """Return the table rows."""
     own, agents, size = rest.coordinator, rest.agents, rest.size
     return [
         ("nodes", f"{size.real} real, {size.synthetic} synthetic; networks: {size.networks}"),
@@ -224,8 +226,8 @@ def in_words(rest: Rest) -> list[tuple[str, str]]:
         ("one agent, % of a core", _percent(agents)),
         ("all real agents, % of a core", f"{sum(agents) * 100:.0f}"),
         ("coordinator, MiB", f"{rest.coordinator_bytes / (1 << 20):.0f}"),
-        ("nodes taken for dead", str(len(rest.downs))),
-        ("verdict", rest.trouble or "it holds"),
+        ("nodes declared down", str(len(rest.downs))),
+        ("verdict", rest.trouble or "within limits"),
     ]
 
 

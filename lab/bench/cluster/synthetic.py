@@ -1,7 +1,7 @@
-"""Control links without nodes behind them: they speak an agent's protocol, and decide nothing.
+"""Synthetic agents that speak the control protocol without running a node.
 
-Many of them live on one loop. They keep no promise, so they are good for load alone: whoever asks
-one for support gets it, and a VM that it is told to start runs at once, and nowhere.
+Many share one event loop. They uphold no invariants and serve only as load: they grant every lease
+request and report a VM as started without running it.
 """
 
 import asyncio
@@ -51,20 +51,20 @@ NO_VIEW = ViewNumber(0)
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """A node that only exists on its control link: its name and its address on each network."""
+    """A synthetic node's name and its address on each network."""
 
     node: NodeName
     addresses: Mapping[NetworkName, str]
 
 
 class SyntheticAgent:
-    """One control link, and the heartbeats that the real agents need to believe in a node."""
+    """A control link, plus the heartbeats that real agents need to consider the node up."""
 
     def __init__(self, place: Place, kin: frozenset[NodeName], memory_bytes: int) -> None:
-        """`kin`: the others of its kind, which it takes for heard without a heartbeat."""
+        """`peers` are the other synthetic nodes, which count as reachable without heartbeats."""
         self.incarnation = Incarnation(f"{place.node}-synthetic")
         self.views: list[ViewNumber] = []
-        """What it was shown, in this order."""
+        """The proposed views, in order of arrival."""
 
         self._place = place
         self._kin = kin
@@ -77,7 +77,7 @@ class SyntheticAgent:
         self._seq = itertools.count(1)
 
     async def run(self, coordinator: Mapping[NetworkName, tuple[str, int]]) -> None:
-        """Connect on the first network that both are on, and answer until the link ends."""
+        """Connect on the first shared network and answer messages until the link closes."""
         await self._beats.listen(self._place.addresses, 0)
         network = next(name for name in self._place.addresses if name in coordinator)
         host, port = coordinator[network]
@@ -88,7 +88,7 @@ class SyntheticAgent:
             async for message in link:
                 await self._told(link, message)
         except PeerUnreachable:
-            return  # the coordinator has ended, and so does the measurement
+            return  # the coordinator has exited, so the measurement is over
         finally:
             beating.cancel()
             self._beats.close()
@@ -169,7 +169,7 @@ class SyntheticAgent:
                 self._beats.send(network, address, member.endpoint.heartbeat_port, answer)
 
     async def _beat(self) -> None:
-        """To the real agents only, in turns that are spread over the delay."""
+        """Send heartbeats to the real agents, spread evenly over the heartbeat interval."""
         while True:
             routes = [] if self._view is None else self._routes(self._view)
             for route in routes:
@@ -207,7 +207,7 @@ async def linked(
     coordinator: Mapping[NetworkName, tuple[str, int]],
     memory_bytes: int,
 ) -> AsyncIterator[tuple[SyntheticAgent, ...]]:
-    """All of them, linked to the coordinator until the context ends."""
+    """Yield a synthetic agent for each node, connected to the coordinator."""
     names = frozenset(place.node for place in places)
     agents = tuple(SyntheticAgent(place, names, memory_bytes) for place in places)
     tasks = [asyncio.create_task(agent.run(coordinator)) for agent in agents]

@@ -1,8 +1,8 @@
-"""An agent that notes how late its event loop wakes.
+"""An agent that records its event loop lag.
 
-`python -m lab.bench.cluster.ticking_agent FOLDER ...` takes the words of `python -m agent` behind
-FOLDER. A task on its loop sleeps for 2 ms again and again, and writes how much later it woke into a
-ring of a file there, which whoever measures reads without asking the agent.
+Run it as `python -m lab.bench.cluster.ticking_agent FOLDER ...`, followed by the usual agent
+arguments. A task sleeps for 2 ms repeatedly and writes each delay to a ring buffer in FOLDER, which
+the benchmark reads directly.
 """
 
 import asyncio
@@ -25,7 +25,7 @@ PLACES = 1 << 16
 
 
 class Ring:
-    """When each tick was due, and how late it came; the file is shared with whoever reads it."""
+    """A ring buffer of (due time, lag) in a shared memory-mapped file."""
 
     def __init__(self, path: Path) -> None:
         fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
@@ -42,7 +42,7 @@ class Ring:
         self._next = (self._next + 1) % PLACES
 
     def late_s(self, from_s: float, to_s: float) -> list[float]:
-        """How late the ticks were that were due in that time."""
+        """Return the lag of each tick that was due in the interval."""
         due = self._rows[:, 0]
         found: list[float] = self._rows[(due >= from_s) & (due <= to_s), 1].tolist()
         return found
@@ -56,7 +56,7 @@ async def tick(ring: Ring) -> None:
 
 
 def ticking(folder: Path) -> type[Source]:
-    """The agent's source of migrations, with the task beside it."""
+    """Return a migration source class that also runs the ticker."""
 
     class TickingSource(Source):
         def __init__(self, *args: Any, **words: Any) -> None:

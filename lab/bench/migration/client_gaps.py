@@ -1,7 +1,8 @@
-"""How long clients of a VM wait for an answer while it moves, beside its blackout.
+"""Measure how long a VM's clients wait during a migration, relative to its blackout.
 
-One client, then a thousand, keep asking on the fabric netns. They have the same connections through
-all migrations, and each answer proves what the guest has heard over its own so far.
+One client, then a thousand, send requests continuously on the netns fabric. They keep their
+connections across all migrations, and each response confirms the bytes that the guest has received
+on that connection.
 """
 
 import asyncio
@@ -22,7 +23,7 @@ from lab.topology.topology import Topology
 
 VM, MEMORY, SWITCH = "bench", "64MiB", "external"
 FIRST_S = 0.5
-"""So long clients ask before the VM is to go, so that all of them are at it."""
+"""The warm-up before a migration, so that all clients are active."""
 
 TROUBLES_SHOWN = 3
 OVER = {
@@ -34,8 +35,9 @@ KEPT = Goal("their connections kept, and every byte heard once", 1.0, "of all", 
 
 @dataclass(frozen=True, slots=True)
 class Crossing:
-    """One migration. `gaps_s`: the longest wait of each client for an answer; `late_s`: of those
-    whose kernel had to send something again.
+    """One migration.
+
+    `gaps_s` is each client's longest wait; `late_s` covers only clients that retransmitted.
     """
 
     blackout_s: float
@@ -44,7 +46,10 @@ class Crossing:
 
 
 async def measured(rounds: int, folder: Path, note: Callable[[str], None]) -> list[Row]:
-    """So many migrations for each number of clients; LabError where there is no such fabric."""
+    """Run `rounds` migrations per client count.
+
+    Raise LabError if the netns fabric is unavailable.
+    """
     rows = []
     async with running(topology(), Home(folder), None, Netns()) as cluster:
         wanted = {"memory": MEMORY, "node": NODES[0], "workload": "service", "switch": SWITCH}
@@ -64,7 +69,7 @@ async def measured(rounds: int, folder: Path, note: Callable[[str], None]) -> li
 
 
 async def _connected(cluster: Cluster, count: int) -> Sequence[Client]:
-    """From where the coordinator is: a node does not reach its own VMs."""
+    """Connect from the coordinator's namespace, because a node cannot reach its own VMs."""
     address, host = (await cluster.vm(VM))["address"], cluster.lab.coordinators[0].namespace
     return await asyncio.to_thread(inside, host, lambda: connected(address, count))
 
@@ -77,7 +82,7 @@ def topology() -> Topology:
 
 
 async def _crossed(cluster: Cluster, clients: Sequence[Client]) -> list[Crossing]:
-    """The VM goes to the other node; nothing if it does not get there."""
+    """Migrate the VM to the other node. Return an empty list if the migration does not complete."""
     here = (await cluster.vm(VM))["node"]
     there = next(node for node in NODES if node != here)
     repeated = [client.repeated for client in clients]
@@ -104,22 +109,22 @@ async def _crossed(cluster: Cluster, clients: Sequence[Client]) -> list[Crossing
 
 
 def waits(goal: Goal, crossings: Sequence[Crossing]) -> Row:
-    """A figure for each migration: the client that waited longest."""
+    """Return a row with each migration's longest client wait in excess of the blackout."""
     if not crossings:
         return Row(goal, missing="no migration was completed")
     blackouts = Spread.of(one.blackout_s for one in crossings).times(1e3)
     row = Row(goal, [(max(one.gaps_s) - one.blackout_s) * 1e3 for one in crossings])
     row = row.with_beside(f"blackout: {blackouts} ms")
-    for name, share in (("half of them", 0.5), ("99 %", 0.99), ("all", 1.0)):
+    for name, share in (("50 %", 0.5), ("99 %", 0.99), ("all", 1.0)):
         gaps = Spread.of(rank(one.gaps_s, share) for one in crossings).times(1e3)
         row = row.with_beside(f"{name} waited at most {gaps} ms")
     late = [gap_s for one in crossings for gap_s in one.late_s]
     times = f": {Spread.of(late).times(1e3)} ms" if late else ""
-    return row.with_beside(f"waits in which something was sent again: {len(late)}{times}")
+    return row.with_beside(f"waits with a retransmission: {len(late)}{times}")
 
 
 def kept(clients: Sequence[Client], completed: int, rounds: int) -> Row:
-    """One figure, of all migrations together."""
+    """Return a row with the share of connections that survived all migrations intact."""
     troubles = [client.trouble for client in clients if client.trouble]
     heard = sum(client.known.count for client in clients)
     return Row(KEPT, [1 - len(troubles) / len(clients)]).with_beside(

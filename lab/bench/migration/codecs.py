@@ -1,7 +1,8 @@
-"""What packing, and sending only what changed, are worth on a wire of a gigabit per second.
+"""Measure the benefit of compression and delta encoding at 1 Gbit/s.
 
-Every way carries the same pages between two processes, in turns with pages as they are; the wire is
-the sender's own limit. Of a delta the later rounds count: the first one sends everything whole.
+Each variant sends the same pages, interleaved with an uncompressed baseline; the sender's rate
+limit stands in for the link. For delta encoding only the later rounds count, because round 0 sends
+whole pages.
 """
 
 import queue
@@ -21,6 +22,7 @@ from agent.migration.stream.io.codecs import decoder_for, encoders_for
 from agent.migration.stream.io.receiver import PageReceiver, RoundReceived
 from agent.migration.stream.io.sender import PageSender
 from agent.vm.io.fill import filled
+from lab.bench.labels import label
 from lab.bench.migration.page_path import (
     ATTEMPT,
     DEADLINE_S,
@@ -38,7 +40,7 @@ from protocol.names import PAGE_BYTES, Fill
 
 WIRE_BYTES_PER_S = 118_000_000
 MEMORY_BYTES_MAX = 256 << 20
-"""More would only take longer: at this rate pages as they are take seconds."""
+"""More memory would only lengthen the run: the baseline already takes seconds."""
 
 LATER_ROUNDS = 3
 CHANGED_BYTES = 64
@@ -47,7 +49,7 @@ PLAIN = MigrationOptions(rate_bytes_per_s=WIRE_BYTES_PER_S)
 
 @dataclass(slots=True)
 class Result:
-    """A way of travel on one kind of memory; `shares` of the pages' bytes were on the wire."""
+    """The results of one variant on one kind of memory. `shares` is bytes sent per page byte."""
 
     name: str
     travel: MigrationOptions
@@ -74,7 +76,7 @@ def _travel(compress: Compress, level: int = 1, delta_bytes: int = 0) -> Migrati
 
 
 def codecs(memory_bytes: int, rounds: int, note: Callable[[str], None]) -> dict[str, list[Result]]:
-    """For each kind of memory, pages as they are first."""
+    """Measure all variants for each kind of memory. The first result of each is the baseline."""
     size = min(memory_bytes, MEMORY_BYTES_MAX)
     auto, zstd = _travel(Compress.AUTO), _travel(Compress.ZSTD)
     found = {
@@ -107,7 +109,7 @@ def _fill(memory: VmMemory, fill: Fill) -> None:
         pass
 
 
-# All pages once, between two processes
+# One full round, between two processes
 
 
 def _measure_whole(result: Result, source: VmMemory, target: VmMemory) -> None:
@@ -161,11 +163,11 @@ def _await_round(arrivals: "queue.Queue[object]") -> None:
     assert isinstance(arrival, RoundReceived), arrival
 
 
-# Hot pages again and again, between two threads
+# Repeated rounds of hot pages, between two threads
 
 
 def _measure_later_rounds(result: Result, source: VmMemory, target: VmMemory) -> None:
-    """The first quarter of the pages is hot."""
+    """Measure the rounds after round 0, with the first quarter of the pages hot."""
     generator = np.random.default_rng(1)
     hot = all_pages(source.pages // 4)
     seconds, wire_bytes, cpu_s = 0.0, 0, 0.0
@@ -204,7 +206,7 @@ def _connected() -> tuple[socket.socket, socket.socket]:
 
 
 def _change(memory: VmMemory, pages: int, generator: np.random.Generator) -> None:
-    """So many bytes of each page, wherever they lie."""
+    """Modify CHANGED_BYTES random bytes in each page."""
     content = memory.array[:pages].view(np.uint8)
     for _ in range(CHANGED_BYTES):
         content[np.arange(pages), generator.integers(0, PAGE_BYTES, pages)] += np.uint8(1)
@@ -236,12 +238,12 @@ def as_table(title: str, found: dict[str, list[Result]]) -> rich.table.Table:
         ),
     )
     table.add_column("memory")
-    table.add_column("way")
-    for heading in ("seconds", "times faster", "CPU s/GiB", "share of the bytes"):
+    table.add_column("method")
+    for heading in ("seconds", "speed-up", "CPU s/GiB", "share of bytes sent"):
         table.add_column(heading, justify="right")
     for kind, results in found.items():
         for result in results:
             columns = (result.seconds, result.faster, result.cpu_s_per_gib)
             share = in_words(result.shares) if result.shares else ""
-            table.add_row(kind, result.name, *map(in_words, columns), share)
+            table.add_row(kind, label(result.name), *map(in_words, columns), share)
     return table

@@ -1,4 +1,4 @@
-"""A comparison carried out: every case in turns, again and again, and what was found."""
+"""Run a comparison: measure all its cases, interleaved, for several rounds."""
 
 import contextlib
 import statistics
@@ -22,29 +22,29 @@ from lab.process.procfs import cpu_times
 from protocol.names import Fill
 
 SEED = 7
-"""Of the memory of both: the bytes are the same."""
+"""Gives hvlab and QEMU the same memory content."""
 
 Note = Callable[[str], None]
 
 
 @dataclass(slots=True)
 class Found:
-    """What a case came to, round by round, or the sentence that says why it cannot be had."""
+    """The runs of one case, or in `missing` the reason why it could not be measured."""
 
     case: Case
     runs: list[Measured] = field(default_factory=list)
     missing: str = ""
     failures: list[str] = field(default_factory=list)
-    """A sentence for each try that failed, also where the next went well."""
+    """A message for each failed attempt, even if the retry succeeded."""
 
     def spread(self, figure: Callable[[Measured], float | None]) -> Spread | None:
-        """None if not every run has that figure."""
+        """Return the spread of a metric, or None unless every run has it."""
         figures = [figure(run) for run in self.runs]
         known = [value for value in figures if value is not None]
         return Spread.of(known) if known and len(known) == len(figures) else None
 
     def beside(self, first: "Found") -> Spread | None:
-        """Its total time as a share of the first case's, round by round."""
+        """Return the total time relative to `first`, paired by round."""
         if len(self.runs) != len(first.runs) or not self.runs:
             return None
         mine = [run.total_s for run in self.runs]
@@ -52,14 +52,14 @@ class Found:
 
     @property
     def typical(self) -> Measured:
-        """The run whose total time is the median, for pictures of one migration."""
+        """The run with the median total time, used for plots."""
         middle = statistics.median_low([run.total_s for run in self.runs])
         return next(run for run in self.runs if run.total_s == middle)
 
 
 @dataclass(slots=True)
 class Compared:
-    """A comparison and what was found; `wire`: what iperf3 got, in bytes per second."""
+    """The results of a comparison. `wire` is the iperf3 throughput in bytes per second."""
 
     comparison: Comparison
     memory_bytes: int
@@ -69,7 +69,7 @@ class Compared:
 
 
 class Yardstick:
-    """QEMU with the bytes of our own VM in its RAM, if it is installed."""
+    """The QEMU baseline, with the same memory content as hvlab's VM."""
 
     def __init__(self, folder: Path, memory_bytes: int) -> None:
         self._folder = folder
@@ -90,7 +90,7 @@ class Yardstick:
         except LabError as error:
             raise NotAvailable(str(error)) from error
         if not move.well:
-            raise NotAvailable(f"QEMU's guest did not survive it: {move.why}")
+            raise NotAvailable(f"QEMU's guest did not survive the migration: {move.why}")
         return as_measured(move, self._content.memory_bytes)
 
 
@@ -114,8 +114,9 @@ async def compared(
     *,
     wire: bool = True,
 ) -> Compared:
-    """Every other round goes backwards, so that no case always follows the same one. `wire`: iperf3
-    is measured in each round too.
+    """Run the comparison, reversing the order in every other round to cancel order effects.
+
+    With `wire`, each round also runs iperf3.
     """
     memory_bytes = comparison.memory_bytes(asked_bytes)
     rounds = min(rounds, comparison.rounds_max or rounds)
@@ -147,7 +148,7 @@ async def compared(
 async def _measure(
     found: Found, ground: Ground, yardstick: Yardstick | None, result: Compared
 ) -> None:
-    """What has worked before may fail once; it is told, and tried again."""
+    """Measure one run. If the case has succeeded before, record a failure and retry once."""
     for _ in range(2):
         try:
             before = cpu_times()
@@ -165,12 +166,12 @@ async def _measure(
             if not found.runs or found.missing:
                 found.missing = str(error)
                 return
-            result.remarks.append(f"{found.case.name} was tried again: {error}")
-    found.missing = "It failed twice in a round; the remarks say how."
+            result.remarks.append(f"{found.case.name} was retried: {error}")
+    found.missing = "It failed twice in one round; see the remarks."
 
 
 def _wire(result: Compared, note: Note) -> None:
-    """Nobody needs iperf3 for a comparison; it is said once that it is not there."""
+    """Run iperf3, which is optional: report an error only once and carry on."""
     try:
         result.wire.append(iperf_bytes_per_s())
     except LabError as error:
@@ -180,7 +181,7 @@ def _wire(result: Compared, note: Note) -> None:
 
 
 def as_data(result: Compared) -> dict[str, Any]:
-    """Everything, for programs."""
+    """Return all results as JSON data."""
     return {
         "about": result.comparison.about,
         "memory_bytes": result.memory_bytes,

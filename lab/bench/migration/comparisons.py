@@ -1,6 +1,7 @@
-"""What `hvlab bench NAME` compares: which ways, under which load, and what they are held against.
+"""The named comparisons of `hvlab bench NAME`.
 
-The names follow QEMU's guestperf where it has them. A wire of 1 Gbit/s is a rate limit of 118 MB/s.
+Names follow QEMU's guestperf where possible, and case names appear in JSON results. A 1 Gbit/s link
+is modelled as a rate limit of 118 MB/s.
 """
 
 from collections.abc import Mapping
@@ -22,12 +23,15 @@ from lab.bench.qemu.qmp import MULTIFD, PACKED, PLAIN, POST_COPY, TIGHT, QemuWay
 
 WIRE = "118MB/s"
 WIRED_SHARE = 4
-"""A VM that travels over a wire has so much less memory, or each migration takes ten seconds."""
+"""Rate-limited comparisons divide the VM size by this, or each migration would take ten seconds."""
 
 
 @dataclass(frozen=True)
 class Case:
-    """One way under one load; `travel` are fields of the request. With `qemu` it is not ours."""
+    """A configuration and workload.
+
+    `travel` holds request fields; with `qemu`, QEMU migrates instead.
+    """
 
     name: str
     load: Load = IDLE
@@ -35,26 +39,26 @@ class Case:
     travel: Mapping[str, Any] = field(default_factory=dict)
     verify: str = "off"
     asked_before: bool = False
-    """An operator has it estimated first."""
+    """Request an estimate before migrating."""
 
     qemu: QemuWay | None = None
 
 
 @dataclass(frozen=True)
 class Comparison:
-    """Some cases in turns; the first is what the others are held against."""
+    """Cases to run interleaved. The first is the baseline."""
 
     name: str
     about: str
     cases: tuple[Case, ...]
     wired: bool = False
-    """Its VM is smaller, for it travels over a wire of 1 Gbit/s or less."""
+    """Use a smaller VM, because the link is 1 Gbit/s or slower."""
 
     fixed_bytes: int = 0
-    """Its VM has this much memory, whatever was asked for."""
+    """A fixed VM size that overrides the requested one."""
 
     rounds_max: int = 0
-    """More would take too long for what they tell; 0 for no such limit."""
+    """A cap on the rounds of slow comparisons; 0 for none."""
 
     def memory_bytes(self, asked_bytes: int) -> int:
         if self.fixed_bytes:
@@ -64,14 +68,14 @@ class Comparison:
 
 MARKINGS = ("round", "sent", "peek")
 TIMES_THE_WIRE = (1.3, 1.5, 2.0, 3.0)
-"""Nearer to 1 the rounds of 2008 R2 are over before they have settled."""
+"""Closer to 1, the 2008 R2 policy runs out of rounds before the dirty set settles."""
 
 MARKED_BYTES_PER_S, MARKED_SET_BYTES = 60_000_000, 32 * MIB
 
 
 @dataclass(frozen=True)
 class MarkedCase(Case):
-    """A guest that writes so many times as fast as its wire carries."""
+    """A case whose guest writes at a multiple of the link rate."""
 
     times_the_wire: float = 1.0
 
@@ -81,7 +85,9 @@ class MarkedCase(Case):
 
 
 def _marked(marking: str, times: float) -> MarkedCase:
-    """Pages that were never written are zeros, which take no time; no pause is short enough."""
+    """Build a case in which unwritten pages are zero, so cost nothing, and the downtime is
+    unreachable.
+    """
     rate, size = MARKED_BYTES_PER_S, MARKED_SET_BYTES
     load = Load("uniform 60 MB/s over 32 MiB", "uniform", rate, size, fill="zero")
     travel = {"rate": f"{round(rate / times)}B/s", "marking": marking, "downtime": "1ms"}
@@ -91,7 +97,7 @@ def _marked(marking: str, times: float) -> MarkedCase:
 
 MARKED = Comparison(
     "marking",
-    "when a page that is sent stops counting as dirty: where rounds of a random writer settle",
+    "when dirty bits are cleared: the steady-state dirty set of a random writer",
     tuple(_marked(marking, times) for times in TIMES_THE_WIRE for marking in MARKINGS),
     fixed_bytes=2 * MARKED_SET_BYTES,
     rounds_max=2,
@@ -109,7 +115,7 @@ def _streams(count: int, **travel: Any) -> Case:
 COMPARISONS = (
     Comparison(
         "rounds",
-        "when pre-copy stops: after ten rounds, or at a pause to aim at",
+        "when pre-copy stops: after ten rounds, or at a target downtime",
         (
             _wired("2008 R2: ten rounds", KEY_VALUE),
             *(
@@ -121,7 +127,7 @@ COMPARISONS = (
     ),
     Comparison(
         "policies",
-        "every policy with a guest that writes faster than its wire",
+        "every policy with a guest that writes faster than the link",
         tuple(
             _wired(policy, MUNCHER, policy)
             for policy in ("2008r2", "clark", "auto-converge", "ramp", "post-copy")
@@ -130,7 +136,7 @@ COMPARISONS = (
     ),
     Comparison(
         "auto-converge",
-        "in which steps the guest is slowed down",
+        "CPU throttling step sizes",
         tuple(
             _wired(f"steps of {step:g}", MUNCHER, f"auto-converge:step={step:g}")
             for step in (0.1, 0.05, 0.2, 0.4)
@@ -139,7 +145,7 @@ COMPARISONS = (
     ),
     Comparison(
         "post-copy",
-        "post-copy after so many rounds",
+        "pre-copy rounds before post-copy",
         (
             _wired("2008 R2: no post-copy", MUNCHER),
             *(
@@ -151,7 +157,7 @@ COMPARISONS = (
     ),
     Comparison(
         "compression",
-        "levels of zstd, over a wire of 1 Gbit/s; memory full of text and code",
+        "zstd levels at 1 Gbit/s, with memory full of text and code",
         (
             _wired("off", TEXT),
             _wired("auto", TEXT, compress="auto"),
@@ -161,7 +167,7 @@ COMPARISONS = (
     ),
     Comparison(
         "compression-random",
-        "what compression costs where nothing can be compressed",
+        "the cost of compression on incompressible memory",
         (
             _wired("off", IDLE),
             _wired("auto", IDLE, compress="auto"),
@@ -171,7 +177,7 @@ COMPARISONS = (
     ),
     Comparison(
         "compression-threads",
-        "each stream packs in a thread of its own; no limit on the wire",
+        "one compression thread per stream, without a rate limit",
         (
             Case("off", TEXT),
             *(
@@ -186,7 +192,7 @@ COMPARISONS = (
     ),
     Comparison(
         "delta",
-        "how much the source may remember of what it sent",
+        "delta cache sizes",
         (
             _wired("no delta", RECORDS),
             *(_wired(f"{n} MiB", RECORDS, delta=f"{n}MiB") for n in (8, 64, 256)),
@@ -196,14 +202,14 @@ COMPARISONS = (
     ),
     Comparison(
         "kept",
-        "pages that the target still has from an earlier stay",
+        "reuse of the memory image that the target cached from an earlier stay",
         (_wired("all are sent", CALM), _wired("kept ones are not", CALM, kept=True)),
         wired=True,
     ),
-    Comparison("streams", "connections side by side", tuple(map(_streams, (1, 2, 4)))),
+    Comparison("streams", "parallel connections", tuple(map(_streams, (1, 2, 4)))),
     Comparison(
         "ladder",
-        "limits of bandwidth",
+        "bandwidth limits",
         tuple(
             Case(f"{rate} MB/s" if rate else "no limit", CALM, travel={"rate": f"{rate}MB/s"})
             for rate in (118, 30, 300, 1000, 0)
@@ -213,7 +219,7 @@ COMPARISONS = (
     MARKED,
     Comparison(
         "checks",
-        "checksums on batches, and comparing the memory at the switch",
+        "batch checksums, and memory verification at switchover",
         (
             Case("no checksum", travel={"checksum": False}),
             Case("checksum", travel={"checksum": True}),
@@ -222,7 +228,7 @@ COMPARISONS = (
     ),
     Comparison(
         "encryption",
-        "pages in the clear and encrypted: as fast as they go, and over a wire of 1 Gbit/s",
+        "plain and encrypted pages, unlimited and at 1 Gbit/s",
         (
             Case("in the clear"),
             Case("encrypted", travel={"encrypt": True}),
@@ -234,13 +240,13 @@ COMPARISONS = (
     ),
     Comparison(
         "workloads",
-        "the named loads over a wire of 1 Gbit/s: predicted beside measured",
+        "the named workloads at 1 Gbit/s: predicted and measured",
         tuple(_wired(load.name, load) for load in LOADS),
         wired=True,
     ),
     Comparison(
         "qemu",
-        "QEMU with the same bytes, an idle guest",
+        "QEMU with the same memory content and an idle guest",
         (
             Case("hvlab, 1 stream"),
             Case("hvlab, 2 streams", travel={"streams": 2}),
@@ -249,7 +255,7 @@ COMPARISONS = (
     ),
     Comparison(
         "qemu-busy",
-        "QEMU with the same bytes, a guest that writes 20 MB/s over 64 MiB",
+        "QEMU with the same memory content and a guest that writes 20 MB/s over 64 MiB",
         (
             Case("hvlab, downtime 5 ms", CALM, "downtime", {"downtime": "5ms"}),
             Case("hvlab, post-copy", CALM, "post-copy:rounds=1", {"downtime": "1ms"}),

@@ -1,7 +1,7 @@
-"""What makes a migration long, each by itself: the wire's rate, the memory in use, and how busy the
-source and the target are.
+"""Measure migration time against link rate, memory size, source load and target load, one at a
+time.
 
-Both nodes have a processor of their own, on which other programs do nothing but count.
+Each node is pinned to a dedicated CPU, which is loaded with busy-loop processes.
 """
 
 import contextlib
@@ -27,21 +27,21 @@ from lab.process.procfs import family
 MB = 1e6
 WIRE_BYTES_PER_S = 118e6
 VM_SHARE = 4
-"""Of the memory that was asked for, unless it is the memory that varies."""
+"""The requested memory is divided by this, except where memory is the varied factor."""
 
 RATES = (59.0, 118.0, 236.0, 472.0)
 MEMORY_SHARES = (0.25, 0.5, 1.0, 2.0)
 PROGRAMS = (0.0, 1.0, 2.0, 4.0)
 ABOUT = (
-    "Points are what VMs with an idle guest took, from the moment the target's memory was there,"
-    " with the least and the most; lines are bytes divided by the rate."
+    "Points are the median migration time of an idle guest, from when the target's memory was "
+    "populated, with minimum and maximum; lines are bytes divided by rate."
 )
-HEADS = ("what varies", "at", "total, s", "bytes / rate, s", "beside the first")
+HEADS = ("factor", "at", "total, s", "bytes / rate, s", "vs. first")
 
 
 @dataclass(frozen=True, slots=True)
 class Cause:
-    """One thing that varies, and its unit."""
+    """A varied factor with its unit and values."""
 
     name: str
     unit: str
@@ -50,7 +50,7 @@ class Cause:
 
 @dataclass(slots=True)
 class Curves:
-    """Seconds by cause and value. `vm_bytes` is what a VM has whose wire varies."""
+    """Migration times by factor and value. `vm_bytes` is the VM size when the rate is varied."""
 
     vm_bytes: int
     causes: tuple[Cause, ...]
@@ -60,7 +60,7 @@ class Curves:
         return asdict(self)
 
     def memory_bytes(self, cause: Cause, value: float) -> int:
-        """Who has to share a processor is seen only by a migration that takes some time."""
+        """Return the VM size for a data point. CPU contention needs a long migration to show."""
         match cause.name:
             case "rate":
                 return self.vm_bytes
@@ -69,7 +69,7 @@ class Curves:
         return round(self.vm_bytes * max(MEMORY_SHARES))
 
     def reckoned_s(self, cause: Cause, value: float) -> float | None:
-        """What the wire alone asks for; None where it is not what a migration waits for."""
+        """Return bytes divided by rate, or None where the link is not the bottleneck."""
         match cause.name:
             case "rate":
                 return self.vm_bytes / (value * MB)
@@ -90,10 +90,10 @@ def causes_of(vm_bytes: int) -> tuple[Cause, ...]:
 async def measured(
     memory_bytes: int, rounds: int, folder: Path, note: Callable[[str], None]
 ) -> Curves:
-    """Every value of every cause, in turns; LabError where there is one processor."""
+    """Measure every value of every factor, interleaved. Raise LabError on a single CPU."""
     processors = sorted(os.sched_getaffinity(0))[: len(NODES)]
     if len(processors) < len(NODES):
-        raise LabError("A busy node can be told from another only with a processor for each.")
+        raise LabError("This benchmark needs two processors, one for each node.")
     vm_bytes = memory_bytes // VM_SHARE
     found = Curves(vm_bytes, causes_of(vm_bytes))
     async with Ground(int(vm_bytes * max(MEMORY_SHARES)), folder) as ground:
@@ -112,7 +112,7 @@ async def measured(
 
 
 async def _total_s(place: Field, cause: Cause, value: float, processor_of: dict[str, int]) -> float:
-    """Of one migration from the first node to the second."""
+    """Return the total time of one migration from the first node to the second."""
     rate = {"rate": f"{value:g}MB/s", "memory": f"{WIRE_BYTES_PER_S / MB:g}MB/s"}.get(cause.name)
     case = Case(cause.name, travel={"rate": rate} if rate else {})
     busy = {"busy source": NODES[0], "busy target": NODES[1]}.get(cause.name)
@@ -123,7 +123,7 @@ async def _total_s(place: Field, cause: Cause, value: float, processor_of: dict[
 
 
 def bind(lab: LabRecord, processor_of: dict[str, int]) -> None:
-    """Each node, and all that it starts from now on, has this processor and no other."""
+    """Pin each node's processes, and thus their future children, to its processor."""
     for node, processor in processor_of.items():
         leader = lab.node(node).process
         for process in (leader, *family(leader)):
@@ -133,7 +133,7 @@ def bind(lab: LabRecord, processor_of: dict[str, int]) -> None:
 
 @contextlib.contextmanager
 def counting(processor: int, programs: int) -> Iterator[None]:
-    """So many programs on it that never rest."""
+    """Run `programs` busy loops on `processor`."""
     started = []
     try:
         for _ in range(programs):
@@ -168,5 +168,5 @@ def section(found: Curves) -> Section:
         theory = [(value, told) for value, told in reckoned.items() if told is not None]
         line = plots.Curve(cause.name, theory, points)
         pictures.append((plots.curves([line], f"{cause.name}, {cause.unit}", "total, s"), ABOUT))
-    title = "What makes a migration long"
+    title = "Factors in migration time"
     return Section("curves", title, [Table(title, HEADS, rows, ABOUT)], pictures)

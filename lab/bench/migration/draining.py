@@ -1,7 +1,6 @@
-"""A node with several VMs is emptied: foretold before it begins, and scored at its end.
+"""Drain a node with several VMs and compare the result with its prediction.
 
-Two nodes take what the third has, over a wire of 1 Gbit/s each way: one VM after the other, as in
-2008 R2, and two at once.
+Two nodes receive the third node's VMs at 1 Gbit/s: one at a time, as in 2008 R2, and two at once.
 """
 
 import asyncio
@@ -25,7 +24,7 @@ from protocol.units import exact_size
 DRAINED = "node1"
 NODES = 3
 VM_SHARE = 8
-"""Of the memory that was asked for: four VMs together have half of it."""
+"""The requested memory is divided by this, so the four VMs use half of it."""
 
 VM_BYTES_MIN = 16 << 20
 LOADS: tuple[tuple[str, Load, int], ...] = (
@@ -34,7 +33,7 @@ LOADS: tuple[tuple[str, Load, int], ...] = (
     ("zipf", ZIPF, 30_000_000),
     ("records", RECORDS, 10_000_000),
 )
-"""What a VM is called, does, and at which rate: four of them share a wire."""
+"""The name, workload and write rate of each VM."""
 
 AT_ONCE = (1, 2)
 WITHIN_S, FORETOLD_WITHIN_S = 120.0, 30.0
@@ -42,7 +41,7 @@ WITHIN_S, FORETOLD_WITHIN_S = 120.0, 30.0
 
 @dataclass(frozen=True, slots=True)
 class Drained:
-    """One drain: what was foretold of it beside what came."""
+    """One drain: its predicted (`told`) and measured duration and order."""
 
     at_once: int
     told: dict[str, float]
@@ -50,7 +49,7 @@ class Drained:
     took_s: float
     order: tuple[str, ...]
     errors: dict[str, float]
-    """Of each VM's own migration: how far its time was off, as a share of it."""
+    """The relative error of each VM's predicted migration time."""
 
     @property
     def error(self) -> float:
@@ -63,7 +62,7 @@ class Drained:
 
 @dataclass(slots=True)
 class Drains:
-    """All of them, by how many VMs moved at once."""
+    """All drains, by the number of concurrent migrations."""
 
     vm_bytes: int
     found: dict[int, list[Drained]] = field(default_factory=lambda: {n: [] for n in AT_ONCE})
@@ -78,7 +77,7 @@ class Drains:
 async def drains(
     memory_bytes: int, rounds: int, folder: Path, note: Callable[[str], None]
 ) -> Drains:
-    """`rounds` of each, in turns; in between the VMs go back without a limit."""
+    """Run `rounds` drains per concurrency, interleaved. The VMs return without a rate limit."""
     result = Drains(max(VM_BYTES_MIN, memory_bytes // VM_SHARE))
     room = exact_size(result.vm_bytes * (len(LOADS) + 1))
     topology = topology_of(NODES, memory=room, delay="1s", more="personality: 2012r2\n")
@@ -101,12 +100,12 @@ async def _drained(cluster: Cluster, at_once: int) -> Drained:
     known = {row["attempt"] for row in await cluster.api.get("/attempts")}
     began = boottime()
     await cluster.api.post(f"/nodes/{DRAINED}/pause", {"drain": True})
-    await until("the drain did not end", lambda: _is_empty(cluster), WITHIN_S)
+    await until("the drain did not finish", lambda: _is_empty(cluster), WITHIN_S)
     took_s = boottime() - began
     rows = [row for row in await cluster.api.get("/attempts") if row["attempt"] not in known]
     done = sorted((row for row in rows if row["outcome"] == "completed"), key=_number)
     if len(done) < len(LOADS):
-        raise LabError(f"{len(done)} of {len(LOADS)} VMs were moved by a migration")
+        raise LabError(f"only {len(done)} of {len(LOADS)} VMs were live-migrated")
     records = [await cluster.ended(row["attempt"]) for row in done]
     return Drained(
         at_once,
@@ -124,7 +123,7 @@ async def _foretold(cluster: Cluster) -> dict[str, Any]:
             told: dict[str, Any] = await cluster.api.post(f"/nodes/{DRAINED}/estimate", {})
             return told
     except TimeoutError:
-        raise LabError(f"the drain was not foretold within {FORETOLD_WITHIN_S:g} s") from None
+        raise LabError(f"no drain estimate arrived within {FORETOLD_WITHIN_S:g} s") from None
 
 
 def _number(row: dict[str, Any]) -> int:
@@ -143,14 +142,14 @@ async def _is_empty(cluster: Cluster) -> bool | None:
 
 
 async def _back(cluster: Cluster) -> None:
-    """All VMs at home again, one after the other, and time for their guests to settle."""
+    """Migrate the VMs back one by one and let their guests settle."""
     await cluster.api.patch("/networks/migration", {"migration_rate": 0})
     await cluster.api.post(f"/nodes/{DRAINED}/resume", {})
     await cluster.until_node(DRAINED, "Up")
     for name, _, _ in LOADS:
         record = await cluster.ended(await cluster.migrate(name, DRAINED))
         if record["outcome"] != "completed":
-            raise LabError(f"{name} did not come back: {record['reason']}")
+            raise LabError(f"{name} did not migrate back: {record['reason']}")
         await cluster.online(name)
     await asyncio.sleep(1.0)
 
@@ -158,12 +157,19 @@ async def _back(cluster: Cluster) -> None:
 def as_table(found: Drains) -> rich.table.Table:
     size = exact_size(found.vm_bytes)
     table = rich.table.Table(
-        title=f"A drain of {len(LOADS)} VMs of {size} over a wire of 1 Gbit/s",
-        caption="median (least to most); errors are shares of what was measured",
+        title=f"Drain of {len(LOADS)} VMs of {size} at 1 Gbit/s",
+        caption="median (min to max); errors are relative to the measured time",
     )
-    table.add_column("at once")
-    heads = ("drains", "took, s", "foretold, s", "error", "within bounds", "in the foretold order")
-    for heading in (*heads, "error of each VM", "beside the first"):
+    table.add_column("concurrent")
+    heads = (
+        "drains",
+        "measured, s",
+        "predicted, s",
+        "error",
+        "within bounds",
+        "in predicted order",
+    )
+    for heading in (*heads, "error per VM", "vs. first"):
         table.add_column(heading, justify="right")
     first = [one.took_s for one in found.found[AT_ONCE[0]]]
     for at_once, some in found.found.items():

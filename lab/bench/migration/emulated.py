@@ -1,8 +1,8 @@
-"""Migrations over an emulated wire of 1 Gbit/s, beside what theory says of such a wire.
+"""Compare migrations over an emulated 1 Gbit/s link with theory, on every available fabric.
 
-Every fabric that can be had here has its turn. The guest writes pages of a set at random, so a
-round that lasts T seconds leaves W(1 - exp(-DT/W)) bytes of a set of W, written at D bytes a second
-(the writable working set of Clark et al., Live Migration of Virtual Machines, NSDI 2005).
+The guest writes at random to a working set of W bytes at D bytes per second, so a round of T
+seconds leaves W(1 - exp(-DT/W)) bytes dirty (the writable working set of Clark et al., Live
+Migration of Virtual Machines, NSDI 2005).
 """
 
 import math
@@ -31,15 +31,15 @@ from protocol.units import exact_size
 NETWORK = "migration"
 BYTES_PER_S = 125_000_000
 PAGE_BYTES_PER_S = BYTES_PER_S * SEGMENT_BYTES / (SEGMENT_BYTES + SEGMENT_HEADERS_BYTES)
-"""What a wire of 1 Gbit/s carries besides headers."""
+"""The payload rate of a 1 Gbit/s link, without headers."""
 
 WITHIN = 0.1
 ROUNDS_MAX = 5
-"""Each migration takes ten seconds, and one is like the other."""
+"""Each migration takes ten seconds, and they vary little."""
 
 
 def reckoned_s(memory_bytes: int, load: Load) -> float:
-    """How long all rounds take together, until one has less than a page to send."""
+    """Return the theoretical duration of all rounds, until less than a page is dirty."""
     size, left = load.in_memory(memory_bytes), float(memory_bytes)
     total_s = 0.0
     while left >= PAGE_BYTES:
@@ -51,7 +51,7 @@ def reckoned_s(memory_bytes: int, load: Load) -> float:
 
 @dataclass(slots=True)
 class Emulated:
-    """Seconds of each migration by the fabric that made the wire, and why one made none."""
+    """Migration times by fabric, and the reason for each unavailable fabric."""
 
     reckoned_s: float
     totals_s: dict[str, list[float]] = field(default_factory=dict)
@@ -72,7 +72,7 @@ class Emulated:
 async def emulated(
     memory_bytes: int, rounds: int, folder: Path, note: Callable[[str], None]
 ) -> Emulated:
-    """All migrations on one fabric, then all on the next."""
+    """Run the migrations on one fabric after another."""
     found = Emulated(reckoned_s(memory_bytes, CALM))
     fabrics: tuple[Fabric, ...] = (ANY_PORT, Netns())
     for fabric in fabrics:
@@ -100,10 +100,10 @@ def as_table(memory_bytes: int, found: Emulated) -> rich.table.Table:
     memory = exact_size(memory_bytes)
     missing = [f"{fabric}: {why}" for fabric, why in found.missing.items()]
     table = rich.table.Table(
-        title=f"{memory} over an emulated wire of 1 Gbit/s, {CALM.name}", caption="\n".join(missing)
+        title=f"{memory} over an emulated 1 Gbit/s link, {CALM.name}", caption="\n".join(missing)
     )
     table.add_column("fabric")
-    for heading in ("total, s", "reckoned, s", f"within {WITHIN * 100:.0f} %"):
+    for heading in ("total, s", "expected, s", f"within {WITHIN * 100:.0f} %"):
         table.add_column(heading, justify="right")
     for fabric, totals_s in found.totals_s.items():
         spread = str(Spread.of(totals_s))

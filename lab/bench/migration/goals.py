@@ -1,10 +1,14 @@
-"""What migrations must hold, each as a share or a limit, and what is measured for it."""
+"""Performance goals for migration, and the comparisons that measure them.
+
+Goal and case names appear in JSON results.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
 from lab.bench.figures import Spread, short
+from lab.bench.labels import label
 from lab.bench.loads import CALM, EMPTY, FAST, LOADS, RECORDS, TEXT
 from lab.bench.migration.comparisons import WIRE, Case, Comparison
 from lab.bench.qemu.qmp import MULTIFD, PLAIN, POST_COPY, POST_COPY_LINUX, TIGHT, TIGHT_LINUX
@@ -18,14 +22,14 @@ WIRED = {"rate": WIRE}
 
 @dataclass(frozen=True, slots=True)
 class Goal:
-    """One row: `limit` is the most that may be, or with `at_least` the least."""
+    """A goal. `limit` is a maximum, or a minimum with `at_least`."""
 
     name: str
     limit: float
     unit: str = "x"
     at_least: bool = False
     worst: bool = False
-    """All figures must hold it, not their median alone."""
+    """Every sample must meet the limit, not just the median."""
 
     @property
     def wanted(self) -> str:
@@ -34,13 +38,13 @@ class Goal:
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """What was measured for a goal; `missing` says why nothing was."""
+    """The samples for a goal, or in `missing` the reason why there are none."""
 
     goal: Goal
     figures: Sequence[float] = ()
     missing: str = ""
     beside: str = ""
-    """What is shown with it and not asked for."""
+    """Additional information that does not affect the verdict."""
 
     def with_beside(self, *notes: str) -> "Row":
         return replace(self, beside="; ".join(note for note in (self.beside, *notes) if note))
@@ -73,7 +77,7 @@ class Row:
     def cells(self) -> tuple[str, ...]:
         goal, count = self.goal, str(len(self.figures))
         measured = f"{Spread.of(self.figures)} {goal.unit}" if self.figures else ""
-        return goal.name, goal.wanted, measured, count, self.verdict, self.beside
+        return label(goal.name), goal.wanted, measured, count, self.verdict, self.beside
 
     def as_data(self) -> dict[str, Any]:
         return {
@@ -90,7 +94,7 @@ OVER_VM = Goal("memory of an agent over its VM's", 64.0, "MiB", worst=True)
 
 TOTAL = Comparison(
     "total",
-    "an idle guest beside QEMU; zero pages are looked for in all of them",
+    "an idle guest vs. QEMU, with zero-page detection in all cases",
     (
         Case(OURS, travel={"streams": 1, "checksum": True}),
         Case(FASTEST, travel={"streams": 2, "checksum": False}),
@@ -100,7 +104,7 @@ TOTAL = Comparison(
 )
 BLACKOUT = Comparison(
     "blackout",
-    "a guest that writes 20 MB/s over 64 MiB, beside QEMU",
+    "a guest that writes 20 MB/s over 64 MiB, vs. QEMU",
     (
         Case(PRE, CALM, "downtime", DOWNTIME),
         *(Case(way.name, CALM, qemu=way) for way in (TIGHT_LINUX, TIGHT, PLAIN)),
@@ -108,7 +112,7 @@ BLACKOUT = Comparison(
 )
 POSTED = Comparison(
     "post-copy",
-    "post-copy of a guest that writes 20 MB/s over 64 MiB, beside QEMU's",
+    "post-copy of a guest that writes 20 MB/s over 64 MiB, vs. QEMU",
     (
         Case(POST, CALM, "post-copy:rounds=1", {"downtime": "1ms"}),
         *(Case(way.name, CALM, qemu=way) for way in (POST_COPY, POST_COPY_LINUX)),
@@ -121,7 +125,7 @@ FAST_WRITER = Comparison(
 )
 PACKED_TEXT = Comparison(
     "text",
-    "memory full of text over 1 Gbit/s, packed and not",
+    "memory full of text at 1 Gbit/s, with and without compression",
     (
         Case("off", TEXT, travel=WIRED),
         Case("auto", TEXT, travel={**WIRED, "compress": "auto"}),
@@ -130,14 +134,14 @@ PACKED_TEXT = Comparison(
 )
 PACKED_RANDOM = Comparison(
     "random",
-    "random memory over 1 Gbit/s, packed and not",
+    "random memory at 1 Gbit/s, with and without compression",
     (Case("off", travel=WIRED), Case("auto", travel={**WIRED, "compress": "auto"})),
 )
 DELTAS = Comparison(
     "delta",
     "hot pages of which 64 bytes change, over 1 Gbit/s",
     (
-        # Who looks again leaves hot pages out of round 0: later rounds would send them first.
+        # "peek" skips hot pages in round 0, so later rounds would first send them whole.
         Case("delta", RECORDS, travel={**WIRED, "delta": "64MiB", "marking": "sent"}),
         Case("delta, peek", RECORDS, travel={**WIRED, "delta": "64MiB", "marking": "peek"}),
         Case("no delta", RECORDS, travel={**WIRED, "marking": "sent"}),
@@ -145,13 +149,13 @@ DELTAS = Comparison(
 )
 FORECASTS = Comparison(
     "forecast",
-    "the named loads over 1 Gbit/s, predicted and measured",
+    "the named workloads at 1 Gbit/s, predicted and measured",
     tuple(Case(load.name, load, travel=WIRED, asked_before=True) for load in LOADS),
 )
 TIMED = (TOTAL, BLACKOUT, POSTED, FAST_WRITER, PACKED_TEXT, PACKED_RANDOM, DELTAS, FORECASTS)
 VERIFIED = Comparison(
     "verify",
-    "every case once more, with both memories compared at the switch, which takes its time",
+    "every case again, with the slow full memory verification at switchover",
     (
         *(
             replace(case, name=f"{timed.name}: {case.name}", verify="full", asked_before=False)

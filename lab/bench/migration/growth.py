@@ -1,4 +1,4 @@
-"""What must not grow with a VM's memory: a small VM and a large one move in turns."""
+"""Check that goodput, event loop lag and agent memory do not degrade with VM size."""
 
 import sys
 from dataclasses import dataclass, field, replace
@@ -28,7 +28,7 @@ WRITING = replace(BLACKOUT.cases[0], verify="full")
 
 @dataclass(slots=True)
 class Series:
-    """Migrations of one VM. `late_s`: for each, the ticks of every agent that has a ticker."""
+    """The migrations of one VM. `late_s` holds the tick lags per migration and agent."""
 
     memory_bytes: int
     runs: list[Measured] = field(default_factory=list)
@@ -40,22 +40,23 @@ class Series:
 
 
 def large_bytes(small_bytes: int, free_bytes: int) -> int:
-    """Eight times as much, or less where two of those have no room beside the small VM.
+    """Return the large VM's size: eight times the small one's, or less if two copies do not fit.
 
-    LabError if not even twice as much has.
+    Raises LabError if even twice the size does not fit.
     """
     times = min(LARGE_TIMES, (free_bytes - KEEP_FREE_BYTES - small_bytes) // (2 * small_bytes))
     if times < 2:
-        raise LabError(f"There is no room here for two VMs of {exact_size(2 * small_bytes)}.")
+        raise LabError(f"Not enough free memory for two VMs of {exact_size(2 * small_bytes)}.")
     return times * small_bytes
 
 
 async def in_turns(
     case: Case, small_bytes: int, rounds: int, folder: Path, note: Note
 ) -> tuple[Series, Series]:
-    """The small VM and the large one, each in a lab of its own; a ticker runs where guests write.
+    """Migrate a small and a large VM alternately, each in its own lab.
 
-    LabError if a migration fails, as one does whose two memories differ.
+    Event loop lag is recorded if the guest writes. Raises LabError if a migration fails, which
+    includes a verification mismatch.
     """
     small, large = Series(small_bytes), Series(large_bytes(small_bytes, available_bytes()))
     async with (
@@ -84,21 +85,21 @@ def _ground(case: Case, series: Series, folder: Path) -> Ground:
 
 
 def goodput_rows(small: Series, large: Series) -> list[Row]:
-    """Of round 0, each migration beside the one of the same round."""
+    """Compare the goodput of round 0, paired by benchmark round."""
     mine, theirs = ([run.goodput_bytes_per_s for run in one.runs] for one in (large, small))
-    beside = f"{Spread.of(mine).times(1e-9)} GB/s beside {Spread.of(theirs).times(1e-9)}"
+    beside = f"{Spread.of(mine).times(1e-9)} GB/s vs. {Spread.of(theirs).times(1e-9)}"
     return [large.row(GOODPUT, ratios(mine, theirs), beside), _memory_row(large, "idle")]
 
 
 def lag_rows(small: Series, large: Series) -> list[Row]:
-    """Each figure is of the agent that was worse in a migration."""
+    """Return the event loop lag rows, using the worse agent of each migration."""
     return [_lag_row(small), _lag_row(large), _memory_row(large, "writing")]
 
 
 def _lag_row(series: Series) -> Row:
     figures = [max(rank(late, 0.99) for late in agents) * 1e3 for agents in series.late_s]
     worst_s = max(max(late) for agents in series.late_s for late in agents)
-    return series.row(LAG, figures, f"the latest tick of all: {worst_s * 1e3:.1f} ms")
+    return series.row(LAG, figures, f"maximum lag: {worst_s * 1e3:.1f} ms")
 
 
 def _memory_row(series: Series, guest: str) -> Row:

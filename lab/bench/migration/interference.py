@@ -1,7 +1,7 @@
-"""What a migration and the file data of a shared volume do to each other on the network they share.
+"""Measure how a migration and redirected volume I/O interfere on a shared network.
 
-A guest writes its disk through the volume's owner, as fast as it may, over the network that carries
-CSV; another VM moves over the same network, without a limit and as over a wire of 1 Gbit/s.
+One guest writes at full speed through the volume's owner over the CSV network. Another VM migrates
+over the same network, both unlimited and at 1 Gbit/s.
 """
 
 import asyncio
@@ -41,7 +41,9 @@ RATES = {"no limit": 0, "1 Gbit/s": 118_000_000}
 
 @dataclass(slots=True)
 class Beside:
-    """With one limit: bytes per second of the disk's guest, and the migrations of the other."""
+    """Disk throughput in bytes per second and migration times, alone and concurrent, for one
+    limit.
+    """
 
     disk_alone: list[float] = field(default_factory=list)
     disk_beside: list[float] = field(default_factory=list)
@@ -53,7 +55,7 @@ class Beside:
 
 @dataclass(slots=True)
 class Interference:
-    """By the migration's limit."""
+    """The results by migration rate limit."""
 
     vm_bytes: int
     found: dict[str, Beside] = field(default_factory=lambda: {name: Beside() for name in RATES})
@@ -80,7 +82,7 @@ def topology(vm_bytes: int) -> Topology:
 async def interference(
     memory_bytes: int, rounds: int, folder: Path, note: Callable[[str], None]
 ) -> Interference:
-    """Each round: the migrations alone, then the disk alone, then the migrations beside it."""
+    """In each round, measure the migrations alone, the disk alone, and both together."""
     result = Interference(max(VM_BYTES_MIN, memory_bytes // VM_SHARE))
     async with running(topology(result.vm_bytes), Home(folder / "home")) as cluster:
         await cluster.api.put("/migration-networks", {"order": ["csv"], "exclude": []})
@@ -120,16 +122,16 @@ async def _round(cluster: Cluster, result: Interference, writer: str) -> None:
 
 
 async def _moved(cluster: Cluster, rate_bytes_per_s: int, writer: str) -> dict[str, Any]:
-    """Between the two nodes on which the disk's guest does not run."""
+    """Migrate the VM between the two nodes that do not host the writing guest."""
     here = (await cluster.vm(MOVED))["node"]
     there = next(node for node in NODES if node not in (here, writer))
     body = {"to": there, "rate": f"{rate_bytes_per_s}B/s"} if rate_bytes_per_s else {"to": there}
     begun = await cluster.api.post(f"/vms/{MOVED}/migrate", body)
     record = await cluster.ended(begun["attempt"], WITHIN_S)
     if record["outcome"] != "completed":
-        raise LabError(f"a migration to measure ended {record['outcome']}: {record['reason']}")
+        raise LabError(f"the measured migration ended as {record['outcome']}: {record['reason']}")
     if record["network"] != "csv":
-        raise LabError(f"it was to go over csv, and went over {record['network']}")
+        raise LabError(f"the migration used the network {record['network']} instead of csv")
     await cluster.online(MOVED, off=here)
     return record
 
@@ -137,16 +139,16 @@ async def _moved(cluster: Cluster, rate_bytes_per_s: int, writer: str) -> dict[s
 def as_table(found: Interference) -> rich.table.Table:
     size = exact_size(found.vm_bytes)
     table = rich.table.Table(
-        title=f"A VM of {size} moves over the network that carries a volume's file data",
-        caption=f"median (least to most); 1 Gbit/s is a limit of {WIRE} on the migration",
+        title=f"Migration of a {size} VM over the network that carries redirected I/O",
+        caption=f"median (min to max); 1 Gbit/s is a migration rate limit of {WIRE}",
     )
-    table.add_column("migration's limit")
-    for heading in ("what", "alone", "beside the other", "beside / alone"):
+    table.add_column("rate limit")
+    for heading in ("what", "alone", "concurrent", "concurrent / alone"):
         table.add_column(heading, justify="right")
     for name, one in found.found.items():
         rows = (
-            ("disk through its owner, MB/s", one.disk_alone, one.disk_beside, 1e-6),
-            ("migration's total, s", one.total_alone_s, one.total_beside_s, 1.0),
+            ("redirected writes, MB/s", one.disk_alone, one.disk_beside, 1e-6),
+            ("migration total, s", one.total_alone_s, one.total_beside_s, 1.0),
             ("blackout, ms", one.blackout_alone_s, one.blackout_beside_s, 1e3),
         )
         for what, alone, beside, factor in rows:

@@ -1,9 +1,9 @@
-"""Where the rounds of a guest that outruns its wire settle, measured beside what theory says.
+"""Compare the steady-state dirty set of a guest that outruns its link with theory.
 
-A guest writes pages of a set at random, λ times as fast as they travel. What a round leaves does
-not fall below a share x of the set, which depends on when a page that is sent stops counting as
-dirty: at the start of its round, when it is sent, or when it is sent with pages left out that were
-written again meanwhile.
+The guest writes at random to a working set, λ times as fast as pages are sent. The dirty fraction
+after a round settles at x, which depends on when dirty bits are cleared: at the start of the round
+(`round`), when the page is sent (`sent`), or when it is sent, skipping pages that were dirtied
+again (`peek`).
 """
 
 import math
@@ -19,18 +19,25 @@ from lab.bench.report import Section, Table, section_of
 from protocol.names import PAGE_BYTES
 
 SETTLED_ROUNDS = 3
-"""So many at the end, without the very last, in which the guest stands still."""
+"""The number of final rounds to use, excluding the last, in which the guest is paused."""
 
-HEADS = ("marking", "written / wire", "dirty / set", "theory", "sent in a round / set", "theory")
+HEADS = (
+    "marking",
+    "write rate / link rate",
+    "dirty / set",
+    "theory",
+    "sent in a round / set",
+    "theory",
+)
 ABOUT = (
-    "Lines: x = 1 - exp(-λx) where marks are taken at the start of a round, 1 - 1/λ where a page's"
-    " mark is taken when it is sent, 1 - exp(-√λ x) where pages written again are left out as well."
+    "Lines: x = 1 - exp(-λx) if dirty bits are cleared at the start of a round, 1 - 1/λ if they "
+    "are cleared when a page is sent, and 1 - exp(-√λ x) if re-dirtied pages are also skipped."
 )
 
 
 @dataclass(frozen=True, slots=True)
 class Plateau:
-    """`dirty` and `sent`: shares of the set that a settled round leaves, and carries."""
+    """The fractions of the working set that a steady-state round leaves `dirty` and has `sent`."""
 
     marking: str
     times_the_wire: float
@@ -39,7 +46,7 @@ class Plateau:
 
 
 def dirty_share(marking: str, times_the_wire: float) -> float:
-    """What theory says that a settled round leaves of the set."""
+    """Return the theoretical dirty fraction after a steady-state round."""
     if times_the_wire <= 1:
         return 0.0
     if marking == "sent":
@@ -52,13 +59,16 @@ def dirty_share(marking: str, times_the_wire: float) -> float:
 
 
 def sent_share(marking: str, times_the_wire: float) -> float:
-    """Who looks again leaves out what was written since its round began."""
+    """Return the theoretical fraction sent per round.
+
+    `peek` skips pages dirtied during the round.
+    """
     left_in = 1 / math.sqrt(times_the_wire) if marking == "peek" else 1.0
     return dirty_share(marking, times_the_wire) * left_in
 
 
 def plateaus(result: Compared) -> list[Plateau]:
-    """Of each case that was measured."""
+    """Return the plateau of each measured case."""
     found = []
     for one in result.found:
         if isinstance(one.case, MarkedCase) and one.runs and not one.missing:
@@ -95,7 +105,7 @@ def table(found: Sequence[Plateau]) -> Table:
 
 
 def picture(found: Sequence[Plateau]) -> str:
-    """Points as measured, with their range, on the curves of theory."""
+    """Plot the measured points and ranges on the theoretical curves."""
     lines = []
     for marking in MARKINGS:
         points = [
@@ -107,11 +117,11 @@ def picture(found: Sequence[Plateau]) -> str:
         axis = [1 + (most - 1) * step / 60 for step in range(61)]
         curve = [(times, dirty_share(marking, times)) for times in axis]
         lines.append(plots.Curve(marking, curve, points))
-    return plots.curves(lines, "written / wire (λ)", "dirty after a round / set (x)")
+    return plots.curves(lines, "write rate / link rate (λ)", "dirty after a round / set (x)")
 
 
 def shown(result: Compared) -> Section:
-    """The comparison, with its plateaus first."""
+    """Return the comparison's report section, with the plateaus first."""
     section, found = section_of(result), plateaus(result)
     if not found:
         return section

@@ -1,7 +1,7 @@
-"""Whole migrations through a lab, held against a bare send/recv loop in the same minutes.
+"""Compare complete migrations in a real lab with an interleaved bare send/recv loop.
 
-The lab is real: two agents, a coordinator, an idle guest with random pages, the target populated in
-S3. Each round measures the bare loop, then moves the VM to the other node.
+The lab has two agents, a coordinator and an idle guest with random pages. The target's memory is
+populated during preparation (S3).
 """
 
 from collections.abc import Callable
@@ -22,14 +22,14 @@ from protocol.units import exact_size
 
 NODES = ("node1", "node2")
 COPY_PARTS = ("pause", "last pages")
-"""What of the blackout is copying; the rest is verification, decisions and waking up."""
+"""The blackout parts that are copying. The rest is verification, commit and resume."""
 
 BARE = PAGE_PATH[0]
 
 
 @dataclass(frozen=True, slots=True)
 class Move:
-    """One migration: round 0 against the bare loop, and the parts of its blackout."""
+    """One migration: its round 0 goodput relative to the bare loop, and its blackout parts."""
 
     ratio: float
     goodput_bytes_per_s: float
@@ -42,7 +42,7 @@ class Move:
 async def whole_migrations(
     memory_bytes: int, rounds: int, folder: Path, note: Callable[[str], None]
 ) -> list[Move]:
-    """`rounds` migrations of one idle VM there and back, each beside a run of the bare loop."""
+    """Migrate an idle VM back and forth `rounds` times, running the bare loop before each."""
     size = exact_size(memory_bytes)
     topology = topology_of(len(NODES), memory=exact_size(memory_bytes * 2), delay="1s")
     moves = []
@@ -67,7 +67,7 @@ async def whole_migrations(
 
 def _move(record: dict[str, Any], bare_bytes_per_s: float) -> Move:
     if record["outcome"] != "completed":
-        raise LabError(f"a migration to measure ended {record['outcome']}: {record['reason']}")
+        raise LabError(f"the measured migration ended as {record['outcome']}: {record['reason']}")
     first = record["rounds"][0]
     goodput = first["pages"] * PAGE_BYTES / first["seconds"]
     blackout = record["blackout"]

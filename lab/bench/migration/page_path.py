@@ -1,7 +1,7 @@
-"""How fast pages move: A against B on this machine, in turns, as ratios with their spread.
+"""Measure page transfer throughput as ratios to an interleaved baseline.
 
-A machine that is slow for a while is slow for both sides of a ratio; single figures in bytes per
-second say more about the machine's mood than about the program.
+A temporary slowdown of the machine affects both sides of a ratio, whereas absolute rates mostly
+reflect the machine's load.
 """
 
 import concurrent.futures
@@ -46,14 +46,14 @@ COMPARED_PAGES = 4096
 Socks = list[socket.socket]
 Ends = tuple[VmMemory, VmMemory]
 Sending = Callable[[Socks, VmMemory, Runs, VmMemory], None]
-"""The last is the same memory as its guest maps it, where writes are tracked."""
+"""The last argument is the guest's mapping of the same memory, in which writes are tracked."""
 
 Receiving = Callable[[Socks, VmMemory], None]
 
 
 @dataclass(frozen=True, slots=True)
 class Way:
-    """One way to bring pages from a process to another; the first of a part is its measure."""
+    """A method of transferring pages between processes. The first in a list is the baseline."""
 
     name: str
     send: Sending
@@ -64,7 +64,7 @@ class Way:
 
 @dataclass(slots=True)
 class Result:
-    """What a way took, one figure for each interleaved round."""
+    """The results of one method, with one value per round."""
 
     way: Way
     bytes_per_s: list[float] = field(default_factory=list)
@@ -72,11 +72,11 @@ class Result:
     cpu_s_per_gib: list[float] = field(default_factory=list)
 
 
-# The ways
+# Transfer methods
 
 
 def send_bare(socks: Socks, memory: VmMemory, runs: Runs, guest: VmMemory) -> None:
-    """What any program does that sends a buffer and knows nothing of pages."""
+    """Send the memory as a plain buffer, without any page protocol."""
     socks[0].setsockopt(socket.IPPROTO_TCP, socket.TCP_CONGESTION, CONGESTION_CONTROL)
     for start in range(0, memory.memory_bytes, PIECE_BYTES):
         socks[0].sendall(memory.view[start : start + PIECE_BYTES])
@@ -86,18 +86,18 @@ def receive_bare(socks: Socks, memory: VmMemory) -> None:
     got = 0
     while got < memory.memory_bytes:
         count = socks[0].recv_into(memory.view[got : got + PIECE_BYTES])
-        assert count, "the sender went away"
+        assert count, "the sender disconnected"
         got += count
 
 
 def send_pages(socks: Socks, memory: VmMemory, runs: Runs, guest: VmMemory) -> None:
     sender = PageSender(socks, memory, ATTEMPT, checked=False)
     sender.send_round(0, runs, zero_check=False, stop=threading.Event())
-    # Not closed: one stream's end would be news to the receiver while it reads the other.
+    # Left open: the receiver would see EOF on one stream while still reading the other.
 
 
 def send_checked_pages(socks: Socks, memory: VmMemory, runs: Runs, guest: VmMemory) -> None:
-    """With a checksum on every batch, a look for zero pages, and looks at what a guest wrote."""
+    """Send with batch checksums, zero-page detection and dirty scans."""
     tracker = KernelTracker(os.getpid(), guest.address, guest.pages)
     PageSender(socks, memory, ATTEMPT).send_round(
         0,
@@ -126,8 +126,10 @@ def receive_pages(socks: Socks, memory: VmMemory) -> None:
 
 
 def each_its_part(send: bool, scattered: bool) -> Callable[..., None]:
-    """What the kernel, and reading the bytes once, leave to any program: every stream has a thread
-    that moves its part of the pages and does nothing else, but sum up what is not scattered.
+    """Return a sender or receiver that gives the upper bound set by the kernel and memory reads.
+
+    One thread per stream transfers its share of the pages, and checksums them unless they are
+    scattered.
     """
 
     def move(sock: socket.socket, memory: VmMemory, share: Runs) -> None:
@@ -176,7 +178,7 @@ PAGE_PATH = (
 
 @dataclass(frozen=True, slots=True)
 class Moment:
-    """When one end of a transfer began and ended, on the machine's clock, and the CPU it took."""
+    """The start time, end time and CPU time of one side of a transfer."""
 
     began: float
     ended: float
@@ -184,7 +186,9 @@ class Moment:
 
 
 def measure(way: Way, ends: Ends, runs: Runs) -> tuple[float, float]:
-    """Seconds from the first byte sent to the last byte in place, and CPU seconds of both ends."""
+    """Return the seconds from the first byte sent to the last received, and both sides' CPU
+    seconds.
+    """
     source, target = ends
     server = socket.create_server(("127.0.0.1", 0), backlog=way.streams)
 
@@ -214,7 +218,7 @@ def measure(way: Way, ends: Ends, runs: Runs) -> tuple[float, float]:
 
 def _hear(end: multiprocessing.connection.Connection) -> Any:
     if not end.poll(DEADLINE_S):
-        raise TimeoutError(f"one end of a transfer said nothing for {DEADLINE_S:g} s")
+        raise TimeoutError(f"one side of a transfer did not respond within {DEADLINE_S:g} s")
     return end.recv()
 
 
@@ -222,7 +226,9 @@ def _hear(end: multiprocessing.connection.Connection) -> Any:
 def _forked(
     prepare: Callable[[], tuple[Socks, Callable[[], None]]],
 ) -> Iterator[multiprocessing.connection.Connection]:
-    """A process that prepares, says so, waits for the word, runs, and reports its moments."""
+    """Fork a process that prepares, reports ready, waits for the start signal, runs and reports
+    times.
+    """
     fork = multiprocessing.get_context("fork")
     here, there = fork.Pipe()
 
@@ -240,7 +246,7 @@ def _forked(
 
     process = fork.Process(target=live)
     process.start()
-    there.close()  # the child has its own: if it dies, hearing it ends at once
+    there.close()  # so that a read sees EOF at once if the child dies
     try:
         yield here
         here.send("done")
@@ -257,7 +263,7 @@ def _cpu_s() -> float:
 
 
 def verify(ends: Ends, runs: Runs) -> None:
-    """The sent pages are the same on both sides, and no other page was touched."""
+    """Assert that the sent pages match on both sides and that no other page changed."""
     source, target = ends
     sent = runs.to_map(source.pages)
     for start in range(0, source.pages, COMPARED_PAGES):
@@ -267,7 +273,7 @@ def verify(ends: Ends, runs: Runs) -> None:
         assert bool((there[~moved] == WIPED).all()), f"pages were touched from {start} on"
 
 
-# The parts of the benchmark
+# The benchmark
 
 
 def some_pages(pages: int) -> Runs:
@@ -275,7 +281,7 @@ def some_pages(pages: int) -> Runs:
 
 
 def page_path(memory_bytes: int, rounds: int, note: Callable[[str], None]) -> list[Result]:
-    """Round 0 of a migration and a round of scattered pages, against the bare loop."""
+    """Compare a full round and a round of scattered pages with the bare loop."""
     results = [Result(way) for way in PAGE_PATH]
     with (
         closing(VmMemory.create("bench-source", memory_bytes)) as source,
@@ -290,7 +296,7 @@ def page_path(memory_bytes: int, rounds: int, note: Callable[[str], None]) -> li
         whole = all_pages(source.pages)
         for round_no in range(rounds):
             note(f"round {round_no + 1} of {rounds}")
-            # Every other round goes backwards, so that no way always follows the same one.
+            # Reverse every other round to cancel order effects.
             for result in results if round_no % 2 == 0 else reversed(results):
                 runs = some if result.way.scattered else whole
                 target.array.fill(WIPED)
@@ -324,7 +330,7 @@ def as_table(title: str, results: list[Result]) -> rich.table.Table:
     table = rich.table.Table(
         title=title, caption="median (min - max); 10 %: scattered pages; memory compared each time"
     )
-    table.add_column("way")
+    table.add_column("method")
     for heading in ("GB/s", "ratio", "CPU s/GiB"):
         table.add_column(heading, justify="right")
     for result in results:

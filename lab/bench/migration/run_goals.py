@@ -1,6 +1,4 @@
-"""Whether migrations hold what they must: every goal measured, or some of them, and the comparisons
-behind them.
-"""
+"""Measure all or selected migration goals."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
@@ -21,7 +19,7 @@ from lab.errors import LabError
 from protocol.io.clock import boottime
 
 Note = Callable[[str], None]
-HEADS = ("what", "wanted", "measured", "figures", "verdict", "beside it")
+HEADS = ("goal", "limit", "measured", "samples", "verdict", "notes")
 PATHS = (
     ("pages, 1 stream", 0.9),
     ("checked, 1 stream", 0.75),
@@ -29,26 +27,26 @@ PATHS = (
     ("checked, 2 streams", 0.95),
     ("10 %, 2 streams", 0.6),
 )
-"""Ways of the page path, and what of the bare loop each must reach."""
+"""Page transfer methods and the minimum throughput of each, relative to the bare loop."""
 
 
 @dataclass(slots=True)
 class Judged:
-    """All rows, and the comparisons that some of them come from."""
+    """The goal results and the comparisons behind them."""
 
     rows: list[Row] = field(default_factory=list)
     compared: list[Compared] = field(default_factory=list)
 
-    def table(self, title: str = "What migrations must hold") -> Table:
+    def table(self, title: str = "Migration goals") -> Table:
         caption = (
-            "Median (least to most); a verdict is about the median,"
-            " of memory and of 1,000 clients about the most."
+            "Median (min to max). Verdicts use the median, except for memory and for 1,000 "
+            "clients, which use the maximum."
         )
         return Table(title, HEADS, [row.cells for row in self.rows], caption)
 
     def sections(self) -> list[Section]:
         held = sum(row.is_held for row in self.rows)
-        about = f"{held} of {len(self.rows)} are held."
+        about = f"Goals met: {held} of {len(self.rows)}."
         behind = [section_of(one) for one in self.compared]
         named = [replace(section, title=f"goals: {section.title}") for section in behind]
         return [Section("goals", about, [self.table()]), *named]
@@ -61,9 +59,7 @@ class Judged:
 def judged(
     memory_bytes: int, rounds: int, folder: Path, note: Note, only: Sequence[str] = ()
 ) -> Judged:
-    """Every row, or those that are named; what needs a lab has one of its own, so that nothing is
-    left from another.
-    """
+    """Measure the goals in `only`, or all of them. Each gets a fresh lab if it needs one."""
     result = Judged()
     comparisons = {comparison.name: comparison for comparison in COMPARISONS}
     for name in only or NAMES:
@@ -76,7 +72,7 @@ def judged(
         else:
             rows = ALONE[name](memory_bytes, rounds, folder, note)
         result.rows += rows
-        # Told at once, so that a run that is broken off has not been for nothing.
+        # Report at once, so that an interrupted run still shows its results.
         for row in rows:
             note(": ".join(word for word in row.cells if word))
         note(f"{name} took {boottime() - began:.0f} s")
@@ -94,7 +90,7 @@ def _tried(goal: Goal, measure: Callable[[], list[Row]]) -> list[Row]:
 
 
 def path_rows(memory_bytes: int, rounds: int, _folder: Path, note: Note) -> list[Row]:
-    """The page path beside the bare loop, with iperf3 shown beside."""
+    """Compare page transfer with the bare loop, noting the iperf3 throughput."""
     results = {one.way.name: one for one in page_path.page_path(memory_bytes, rounds, note)}
     try:
         wire = f"iperf3: {Spread.of(iperf_bytes_per_s() for _ in range(3)).times(1e-9)} GB/s"
@@ -107,7 +103,7 @@ def path_rows(memory_bytes: int, rounds: int, _folder: Path, note: Note) -> list
             rate = Spread.of(results[name].bytes_per_s).times(1e-9)
             rows.append(Row(goal, results[name].ratios, beside=f"{rate} GB/s; {wire}"))
         else:
-            rows.append(Row(goal, missing="the page path has no such way"))
+            rows.append(Row(goal, missing="unknown transfer method"))
     return rows
 
 
@@ -139,7 +135,7 @@ ALONE: dict[str, Callable[[int, int, Path, Note], list[Row]]] = {
     "tracking": _tracked_rows,
     "clients": _client_rows,
 }
-"""Rows that come from no comparison."""
+"""The goals that are not based on a comparison."""
 
 NAMES = ("page-path", *ROWS_OF, "event-loop", "large", "tracking", "clients")
-"""What `--only` may name, in the order in which all are measured."""
+"""The names that `--only` accepts, in the default order."""

@@ -1,4 +1,4 @@
-"""What the kernel's tracking of writes costs a guest that writes as fast as it can."""
+"""Measure the cost of kernel write tracking for a guest that writes at full speed."""
 
 import multiprocessing
 import multiprocessing.connection
@@ -23,7 +23,7 @@ End = multiprocessing.connection.Connection
 
 
 def tracked_to_untracked(rounds: int, note: Callable[[str], None]) -> list[float]:
-    """Steps with a scan every 100 ms as a share of steps without, in turns."""
+    """Return, per round, the step rate with a dirty scan every 100 ms relative to that without."""
     shares = []
     for number in range(rounds):
         note(f"tracking, round {number + 1} of {rounds}")
@@ -34,7 +34,7 @@ def tracked_to_untracked(rounds: int, note: Callable[[str], None]) -> list[float
 
 
 def _steps(tracked: bool) -> float:
-    """Pages that a guest of 64 MiB writes in each second."""
+    """Return the steps per second of a guest with a 64 MiB working set."""
     fork = multiprocessing.get_context("fork")
     here, there = fork.Pipe()
     with closing(VmMemory.create("bench-tracked", SET_BYTES + PAGE_BYTES)) as memory:
@@ -74,5 +74,5 @@ def _guest(made: VmMemory, tracked: bool, end: End) -> None:
     while time.monotonic() - began < SECONDS:
         guest.step(STEP_PAGES)
     end.send((guest.steps, time.monotonic() - began))
-    end.recv()  # until it is killed: who scans it must not find it gone
+    end.recv()  # stay alive until killed, so that scans still find the process
     os.close(uffd)

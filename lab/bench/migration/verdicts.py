@@ -1,4 +1,4 @@
-"""What was measured, as rows of what must hold."""
+"""Evaluate comparison results against the goals."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
@@ -40,15 +40,15 @@ Figure = Callable[[Measured], float | None]
 PARTS = (
     ("pause", "pause"),
     ("last pages", "last pages"),
-    ("S10", "storage"),
-    ("S11", "commit"),
+    ("storage", "storage"),
+    ("commit", "commit"),
     ("resume", "resume"),
 )
 
 
 @dataclass(frozen=True)
 class Book:
-    """The cases of one comparison by their names, for the rows below."""
+    """The case results of one comparison, by name."""
 
     result: Compared
     by_name: dict[str, Found] = field(default_factory=dict)
@@ -57,19 +57,19 @@ class Book:
         self.by_name.update({found.case.name: found for found in self.result.found})
 
     def row(self, goal: Goal, names: Sequence[str], figures: Callable[..., list[float]]) -> Row:
-        """`figures` is asked with the runs of each of those cases, which must be all there."""
+        """Call `figures` with the runs of each named case. The result is missing if any case is."""
         for name in names:
             if lacks := self.lacks(name):
                 return Row(goal, missing=lacks)
         return Row(goal, figures(*(self.by_name[name].runs for name in names)))
 
     def lacks(self, name: str) -> str:
-        """Why there is nothing of a case; nothing if there is."""
+        """Return why the case has no result, or an empty string."""
         found = self.by_name[name]
         return found.missing or ("" if found.runs else "it was not measured")
 
     def told(self, name: str, figure: Figure, unit: str, factor: float = 1.0) -> str:
-        """The figure of one case in words, or why it is not there."""
+        """Format one metric of a case, or the reason why it is missing."""
         spread = None if self.lacks(name) else self.by_name[name].spread(figure)
         words = self.lacks(name) or "none" if spread is None else f"{spread.times(factor)} {unit}"
         return f"{name}: {words}"
@@ -134,7 +134,7 @@ def blackout_rows(book: Book) -> list[Row]:
         book.row(goal, [PRE], without_flush).with_beside(
             *_parts(book, PRE),
             book.told(PRE, lambda run: run.flush_s, "ms for the flush", 1e3),
-            book.told(PRE, without_commit, "ms without all of S11", 1e3),
+            book.told(PRE, without_commit, "ms without the commit", 1e3),
         ),
         book.row(gap, names[:2], _gaps).with_beside(
             _gap_beside(book, PRE, TIGHT, "the smallest guest"),
@@ -146,7 +146,7 @@ def blackout_rows(book: Book) -> list[Row]:
 
 def _gap_beside(book: Book, ours: str, way: QemuWay, words: str) -> str:
     row = book.row(Goal(words, 1.0), [ours, way.name], _gaps)
-    return f"beside {words}: {Spread.of(row.figures)} x" if row.figures else ""
+    return f"vs. {words}: {Spread.of(row.figures)} x" if row.figures else ""
 
 
 def _gaps_of(book: Book, names: Sequence[str]) -> list[str]:
@@ -159,7 +159,7 @@ def _gaps(ours: Runs, theirs: Runs) -> list[float]:
 
 
 def _parts(book: Book, name: str) -> list[str]:
-    """Each part of a blackout with a spread of its own, the whole, and what the host took."""
+    """Format the spread of the whole blackout, of each of its parts, and of CPU steal."""
     if book.lacks(name):
         return []
     found = book.by_name[name]
@@ -168,7 +168,7 @@ def _parts(book: Book, name: str) -> list[str]:
         spreads[words] = Spread.of(run.parts.get(key, 0.0) for run in found.runs)
     told = [f"{words}: {one.times(1e3)} ms" for words, one in spreads.items() if one is not None]
     stolen = Spread.of(run.stolen_share for run in found.runs)
-    return [*told, f"stolen by the host: {stolen.times(100)} %"]
+    return [*told, f"CPU steal: {stolen.times(100)} %"]
 
 
 def post_copy_rows(book: Book) -> list[Row]:
@@ -235,7 +235,7 @@ def delta_rows(book: Book) -> list[Row]:
 
 
 def forecast_rows(book: Book) -> list[Row]:
-    """Over all loads together; blackouts count from 50 ms on."""
+    """Return the prediction errors over all workloads. Blackouts under 50 ms are excluded."""
     rows = []
     for name, key, of, limit, from_s in (
         ("total", "total_s", "whole_s", 0.1, 0.0),
@@ -249,7 +249,7 @@ def forecast_rows(book: Book) -> list[Row]:
             errors += some
             each += [f"{found.case.name}: {Spread.of(some)}"] if some else []
             each += [f"{found.case.name}: {found.missing}"] if found.missing else []
-        lacks = "" if errors else "no migration had a forecast of it"
+        lacks = "" if errors else "no migration had such a prediction"
         rows.append(Row(Goal(f"forecast: error of {name}", limit), errors, lacks, "; ".join(each)))
     return rows
 
@@ -262,8 +262,9 @@ def _error(run: Measured, key: str, measured: float, from_s: float) -> float | N
 
 
 def verify_rows(book: Book) -> list[Row]:
-    """Memories that differ end their migration, so one that failed counts against it, also if it
-    went well when it was tried again.
+    """Return the verification results.
+
+    A mismatch fails the migration, so every failure counts, even if its retry succeeded.
     """
     cases = book.result.found
     failed = [f"{found.case.name}: {why}" for found in cases for why in found.failures]
@@ -274,11 +275,13 @@ def verify_rows(book: Book) -> list[Row]:
 
 
 def _memory_of_all(cases: Sequence[Found]) -> Row:
-    """Of agents that have been through all kinds of migrations; a cache for deltas is asked for."""
+    """Return the agents' memory overhead over all cases except those with a requested delta
+    cache.
+    """
     plain = [found for found in cases if "delta" not in found.case.travel]
     over = [(run.most_over_mib, found.case.name) for found in plain for run in found.runs]
     goal = replace(OVER_VM, name=f"{OVER_VM.name}, all cases without deltas")
-    most = f"the most in {max(over)[1]}" if over else ""
+    most = f"highest in {max(over)[1]}" if over else ""
     return Row(goal, [mib for mib, _ in over], "it was not measured", most)
 
 

@@ -1,0 +1,1 @@
+"""QEMU as a migration baseline. Start reading at `driver`; the C files are its guests."""

@@ -1,8 +1,8 @@
-"""QEMU as a yardstick: two of them on this machine, a guest that beats, driven over QMP.
+"""Migrate a heartbeat-emitting guest between two local QEMU processes, driven over QMP.
 
-The source's RAM holds the bytes that our own VM has, the target's is populated before the clock
-starts. The guest is emulated (TCG). As root, the two have a network of their own, so that QEMU's
-streams use the congestion control that ours do; else it is the machine's, and `congestion` says so.
+The source's RAM has the same content as hvlab's VM, and the target's is populated before timing
+starts. The guest is emulated (TCG). As root, the pair gets a network namespace so that it uses the
+same TCP congestion control as hvlab; otherwise it uses the machine's, as `congestion` reports.
 """
 
 import asyncio
@@ -21,6 +21,7 @@ from agent.memory.io.mapping import HUGE_BYTES
 from lab.bench.qemu.guests import CONGESTION, Qemu
 from lab.bench.qemu.qmp import Heard, QemuLoad, QemuMove, QemuWay, argv, gap_s, why_not_well
 from lab.errors import LabError
+from lab.polling import Poll
 from lab.process.procfs import Process, stat
 from lab.recording.worker_probe import cpu_s
 from protocol.io.clock import boottime
@@ -38,7 +39,7 @@ _OWN_NETWORK = (
 
 @dataclass(slots=True)
 class _End:
-    """One QEMU of the pair."""
+    """One QEMU process of the pair."""
 
     child: subprocess.Popen[bytes]
     process: Process
@@ -49,7 +50,7 @@ class _End:
 async def migrated(
     qemu: Qemu, way: QemuWay, load: QemuLoad, content: VmMemory, folder: Path
 ) -> QemuMove:
-    """One migration of a guest whose RAM held `content` when it was switched on."""
+    """Boot a guest whose RAM holds `content`, migrate it and return the measurements."""
     ram = Path("/dev/shm") / f"hvlab-bench-{os.getpid()}-{folder.name}.ram"
     size = str(content.memory_bytes)
     options = (f"id=ram0,size={content.memory_bytes}", "prealloc=on")
@@ -104,37 +105,37 @@ async def _migrate(source: _End, target: _End, way: QemuWay, load: QemuLoad) -> 
 
 
 async def _completed(source: _End, way: QemuWay) -> dict[str, Any]:
-    """What QEMU says of it once it is over; meanwhile it is told to switch to post-copy."""
+    """Poll until the migration ends and return QEMU's status. Start post-copy when it is due."""
     switched = way.post_copy_after is None
-    give_up = boottime() + ENDED_S
-    while boottime() < give_up:
+    async for _ in Poll(ENDED_S, LOOK_EVERY_S):
         told: dict[str, Any] = await source.monitor.execute("query-migrate")
         status = told.get("status")
-        # It says that it is over a moment before it knows how long that took.
+        # QEMU reports completion just before it fills in the total time.
         if status in ("failed", "cancelled") or (
             status == "completed" and told.get("total-time") != 0
         ):
             return told
         passes = told.get("ram", {}).get("dirty-sync-count", 0)
         if not switched and status == "active" and passes >= (way.post_copy_after or 0):
-            # It refuses while it is still setting up, and is asked again.
+            # QEMU refuses during setup; the next iteration retries.
             with contextlib.suppress(_execute_error()):
                 await source.monitor.execute("migrate-start-postcopy")
                 switched = True
-        await asyncio.sleep(LOOK_EVERY_S)
-    raise LabError(f"QEMU's migration did not end within {ENDED_S:g} s")
+    raise LabError(f"QEMU's migration did not finish within {ENDED_S:g} s")
 
 
 async def _heard_enough(target: _End, load: QemuLoad) -> None:
-    """Until the guest has beaten for a while, and looked at its whole set again."""
+    """Wait for enough heartbeats to cover one sweep of the working set, up to SWEEP_MAX_S."""
     beats = max(BEATS_AFTER, int(min(load.sweep_s, SWEEP_MAX_S) / 0.005))
-    with contextlib.suppress(LabError):  # a guest that says too little is judged by what it said
-        await _until("QEMU's guest is silent", lambda: _beats(target, beats), SWEEP_MAX_S * 2)
+    with contextlib.suppress(LabError):  # on timeout, check the heartbeats received so far
+        await _until(
+            "QEMU's guest sent too few heartbeats", lambda: _beats(target, beats), SWEEP_MAX_S * 2
+        )
 
 
 def _beats(end: _End, count: int) -> bool:
     if end.child.poll() is not None:
-        raise LabError(f"QEMU ended with status {end.child.returncode}")
+        raise LabError(f"QEMU exited with status {end.child.returncode}")
     return len(end.heard.beats) >= count
 
 
@@ -143,7 +144,7 @@ def _sockets(folder: Path, name: str) -> dict[str, str]:
 
 
 def _fill(path: Path, content: VmMemory) -> None:
-    """The same bytes in a file of RAM, in huge pages as ours are; nothing of it touches a disk."""
+    """Copy `content` to a RAM-backed file, in huge pages like hvlab's own VM memory."""
     with path.open("w+b") as file:
         os.posix_fallocate(file.fileno(), 0, content.memory_bytes)
         ram = VmMemory(file.fileno(), content.memory_bytes, by_page=False)
@@ -153,10 +154,10 @@ def _fill(path: Path, content: VmMemory) -> None:
 
 @asynccontextmanager
 async def _running(words: list[str], sockets: dict[str, str]) -> AsyncIterator[_End]:
-    """A QEMU with its monitor open; it ends with the context."""
+    """Run QEMU with its monitor connected, and kill it on exit."""
     from qemu.qmp import QMPClient
 
-    logging.getLogger("qemu.qmp").setLevel(logging.CRITICAL)  # it tells of every end as of an error
+    logging.getLogger("qemu.qmp").setLevel(logging.CRITICAL)  # it logs every disconnect as an error
     heard, gone = Heard(), asyncio.Event()
 
     async def listen(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -174,10 +175,10 @@ async def _running(words: list[str], sockets: dict[str, str]) -> AsyncIterator[_
         await _connected(lambda: monitor.connect(sockets["qmp"]), child)
         found = stat(child.pid)
         if found is None:
-            raise LabError("QEMU ended as soon as it was there")
+            raise LabError("QEMU exited right after it started")
         yield _End(child, found.process, monitor, heard)
     finally:
-        with contextlib.suppress(Exception):  # it may be gone, and is killed in any case
+        with contextlib.suppress(Exception):  # it may have exited, and is killed anyway
             await monitor.disconnect()
         child.kill()
         child.communicate()
@@ -199,7 +200,7 @@ def _started(words: list[str]) -> subprocess.Popen[bytes]:
 async def _connected(
     connect: Callable[[], Awaitable[None]], child: subprocess.Popen[bytes]
 ) -> None:
-    """The socket's name is there a moment before somebody listens."""
+    """Connect with retries: the socket file appears just before QEMU listens on it."""
     from qemu.qmp import ConnectError
 
     for _ in range(int(READY_S / 0.05)):
@@ -214,16 +215,15 @@ async def _connected(
 def _listens(child: subprocess.Popen[bytes], path: Path) -> bool:
     if child.poll() is not None:
         said = b"" if child.stderr is None else child.stderr.read()
-        raise LabError(f"QEMU ended at once: {said.decode(errors='replace').strip()[-300:]}")
+        raise LabError(f"QEMU exited at start-up: {said.decode(errors='replace').strip()[-300:]}")
     return path.exists()
 
 
 async def _until(trouble: str, look: Callable[[], bool], within_s: float = READY_S) -> None:
-    give_up = boottime() + within_s
-    while not look():
-        if boottime() > give_up:
-            raise LabError(f"{trouble} within {within_s:g} s")
-        await asyncio.sleep(LOOK_EVERY_S)
+    async for _ in Poll(within_s, LOOK_EVERY_S):
+        if look():
+            return
+    raise LabError(f"{trouble} within {within_s:g} s")
 
 
 def _execute_error() -> type[Exception]:

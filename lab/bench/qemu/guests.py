@@ -1,4 +1,4 @@
-"""What QEMU can start: itself, and the guests that it migrates, compiled here."""
+"""Locate QEMU and compile the guests that it migrates."""
 
 import os
 import shutil
@@ -15,7 +15,7 @@ from lab.errors import LabError
 PROGRAM = "qemu-system-x86_64"
 PACKAGES = "qemu-system-x86 (10 or newer: Debian has it in bookworm-backports), gcc, iproute2"
 LINUX = Path("/usr/local/lib/hvlab/vmlinuz")
-"""Where `make bench-setup` puts a kernel; $HVLAB_QEMU_LINUX names another."""
+"""Where `make bench-setup` installs a kernel. $HVLAB_QEMU_LINUX overrides it."""
 
 CONGESTION = CONGESTION_CONTROL.decode()
 _COMPILE = (
@@ -28,7 +28,7 @@ _ALONE = ("-m32", "-march=i686", "-Os", "-Wl,-m,elf_i386", "-Wl,--no-warn-rwx-se
 
 @dataclass(frozen=True, slots=True)
 class Qemu:
-    """What is installed, and a folder with its guests. `linux`: a kernel, where there is one."""
+    """A QEMU installation and the directory of its guests. `linux` is a kernel, if available."""
 
     program: str
     version: tuple[int, int]
@@ -38,15 +38,17 @@ class Qemu:
 
     @classmethod
     def found(cls, folder: Path) -> Self:
-        """LabError says what to install."""
+        """Locate QEMU and build the guests. Raise LabError that names any missing dependency."""
         program = shutil.which(os.environ.get("HVLAB_QEMU", PROGRAM))
         if program is None or shutil.which("gcc") is None:
             lacks = "gcc" if program else PROGRAM
-            raise LabError(f"There is no {lacks} here: install Debian's {PACKAGES}.")
+            raise LabError(f"{lacks} is not installed: install Debian's {PACKAGES}.")
         try:
-            import qemu.qmp  # noqa: F401 - of the extra `bench`
+            import qemu.qmp  # noqa: F401 - from the `bench` extra
         except ImportError:
-            raise LabError("There is no Python package qemu.qmp: install hvlab[bench].") from None
+            raise LabError(
+                "The Python package qemu.qmp is not installed: install hvlab[bench]."
+            ) from None
         said = subprocess.run([program, "--version"], capture_output=True, text=True, check=True)
         folder.mkdir(parents=True, exist_ok=True)
         here = Path(__file__).parent
@@ -62,12 +64,15 @@ class Qemu:
         )
 
     def boot(self, way: QemuWay, load: QemuLoad) -> Sequence[str]:
-        """What the machine starts with; LabError if this way wants a Linux and there is none."""
+        """Return QEMU's boot arguments.
+
+        Raise LabError if a Linux guest is needed but unavailable.
+        """
         if not way.on_linux:
             return "-kernel", str(self.folder / "qemu_guest"), "-append", f"guest {load.words}"
         if self.linux is None:
-            lacks = f"There is no Linux for QEMU's guest at {LINUX}, or no cpio to pack its program"
-            raise LabError(f"{lacks}: `make bench-setup` brings both.")
+            lacks = f"QEMU's Linux guest needs a kernel at {LINUX} and cpio"
+            raise LabError(f"{lacks}: `make bench-setup` installs both.")
         words = f"quiet console=null -- {load.words}"
         return "-kernel", str(self.linux), "-initrd", str(self.folder / "initrd"), "-append", words
 
@@ -91,7 +96,7 @@ def _compile(options: Sequence[str], source: Path, folder: Path) -> None:
 
 
 def _packed(source: Path, folder: Path) -> bool:
-    """Whether its program lies in an archive of the form that Linux starts from."""
+    """Build the Linux guest's initramfs. Return False if cpio is missing."""
     if shutil.which("cpio") is None:
         return False
     _compile(["-m64", "-O2"], source, folder)

@@ -1,6 +1,6 @@
-/* The smallest guest that QEMU can migrate: a multiboot kernel that has the machine to itself.
+/* A minimal guest for QEMU to migrate: a bare-metal multiboot kernel.
 
-   Its set lies at 4 MiB. Between ticks it halts, so an idle guest leaves the processor alone. */
+   Its working set starts at 4 MiB. It halts between ticks, so an idle guest uses no CPU. */
 
 #include "qemu_load.h"
 
@@ -12,7 +12,7 @@
 __attribute__((section(".multiboot"), used)) static const u32 multiboot[] = {
     0x1BADB002u, 0u, 0u - 0x1BADB002u};
 
-struct boot_words {
+struct boot_info {
   u32 flags, mem_lower, mem_upper, boot_device, command_line;
 };
 
@@ -24,9 +24,9 @@ __asm__(
     ".global _start\n"
     "_start: cli\n  mov $stack + 16384, %esp\n  push %ebx\n  call run\n"
     "gdt: .quad 0, 0x00CF9A000000FFFF, 0x00CF92000000FFFF\n"
-    "gdt_words: .word 23\n .long gdt\n"
+    "gdt_pointer: .word 23\n .long gdt\n"
     ".global enter_segments\n"
-    "enter_segments: lgdt gdt_words\n  ljmp $8, $1f\n"
+    "enter_segments: lgdt gdt_pointer\n  ljmp $8, $1f\n"
     "1: mov $16, %ax\n  mov %ax, %ds\n  mov %ax, %es\n  mov %ax, %ss\n  ret\n"
     ".global on_timer\n"
     "on_timer: push %eax\n  incl ticks\n  mov $0x20, %al\n  outb %al, $0x20\n"
@@ -41,24 +41,24 @@ static void start_timer(void) {
   gates[TIMER_VECTOR].segment = 8;
   gates[TIMER_VECTOR].kind = 0x8E00;
   gates[TIMER_VECTOR].high = (u16)(at >> 16);
-  struct __attribute__((packed)) { u16 limit; u32 base; } words = {sizeof gates - 1, (u32)gates};
-  __asm__ volatile("lidt %0" : : "m"(words));
-  out8(0x20, 0x11), out8(0xA0, 0x11);         /* both interrupt controllers: begin */
-  out8(0x21, TIMER_VECTOR), out8(0xA1, 0x28); /* where their vectors start */
-  out8(0x21, 4), out8(0xA1, 2);               /* how they are joined */
+  struct __attribute__((packed)) { u16 limit; u32 base; } idt = {sizeof gates - 1, (u32)gates};
+  __asm__ volatile("lidt %0" : : "m"(idt));
+  out8(0x20, 0x11), out8(0xA0, 0x11);         /* initialise both PICs */
+  out8(0x21, TIMER_VECTOR), out8(0xA1, 0x28); /* vector offsets */
+  out8(0x21, 4), out8(0xA1, 2);               /* cascade wiring */
   out8(0x21, 1), out8(0xA1, 1);
-  out8(0x21, 0xFE), out8(0xA1, 0xFF);         /* the timer alone may interrupt */
+  out8(0x21, 0xFE), out8(0xA1, 0xFF);         /* mask all but the timer */
   out8(0x43, 0x34);
   out8(0x40, (u8)(PIT_HZ / TICK_HZ)), out8(0x40, (u8)((PIT_HZ / TICK_HZ) >> 8));
   __asm__ volatile("sti");
 }
 
-void run(const struct boot_words *boot) {
-  const char *words = boot->flags & 4 ? (const char *)boot->command_line : "";
-  while (*words && *words != ' ') ++words; /* the first word is the kernel's own name */
+void run(const struct boot_info *boot) {
+  const char *args = boot->flags & 4 ? (const char *)boot->command_line : "";
+  while (*args && *args != ' ') ++args; /* skip the kernel's name */
   struct load load = {0};
-  load.per_tick = number(&words);
-  load.pages = number(&words);
+  load.per_tick = number(&args);
+  load.pages = number(&args);
   begin(&load, (volatile u32 *)SET_AT);
   enter_segments();
   start_timer();

@@ -1,4 +1,4 @@
-/* The same guest on Linux: the one program that its kernel starts, with no library beneath it. */
+/* The same guest as a Linux init process, without libc. */
 
 #include "qemu_load.h"
 
@@ -11,7 +11,7 @@ __asm__(
     ".global _start\n"
     "_start: mov %rsp, %rdi\n  and $-16, %rsp\n  call run\n");
 
-static long ask(long what, long a, long b, long c, long d, long e, long f) {
+static long sys(long what, long a, long b, long c, long d, long e, long f) {
   register long r10 __asm__("r10") = d, r8 __asm__("r8") = e, r9 __asm__("r9") = f;
   __asm__ volatile("syscall"
                    : "+a"(what)
@@ -21,18 +21,18 @@ static long ask(long what, long a, long b, long c, long d, long e, long f) {
 }
 
 void run(long *stack) {
-  const char **words = (const char **)(stack + 1);
+  const char **argv = (const char **)(stack + 1);
   struct load load = {0};
-  if (stack[0] > 2) load.per_tick = number(&words[1]), load.pages = number(&words[2]);
+  if (stack[0] > 2) load.per_tick = number(&argv[1]), load.pages = number(&argv[2]);
   const long bytes = (long)(load.pages + 1) * PAGE;
-  begin(&load, (volatile u32 *)ask(MMAP, 0, bytes, READ_WRITE, PRIVATE_ANONYMOUS, -1, 0));
-  ask(IOPERM, 0x3F8, 1, 1, 0, 0, 0);
+  begin(&load, (volatile u32 *)sys(MMAP, 0, bytes, READ_WRITE, PRIVATE_ANONYMOUS, -1, 0));
+  sys(IOPERM, 0x3F8, 1, 1, 0, 0, 0);
 
   struct { long s, ns; } next;
-  ask(CLOCK_GETTIME, MONOTONIC, (long)&next, 0, 0, 0, 0);
+  sys(CLOCK_GETTIME, MONOTONIC, (long)&next, 0, 0, 0, 0);
   for (;; tick(&load)) {
     next.ns += TICK_NS;
     if (next.ns >= SECOND_NS) next.ns -= SECOND_NS, ++next.s;
-    ask(CLOCK_NANOSLEEP, MONOTONIC, UNTIL, (long)&next, 0, 0, 0);
+    sys(CLOCK_NANOSLEEP, MONOTONIC, UNTIL, (long)&next, 0, 0, 0);
   }
 }

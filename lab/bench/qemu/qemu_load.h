@@ -1,8 +1,8 @@
-/* What QEMU's guests do, whatever they stand on: dirty pages, and beat.
+/* The workload of both QEMU guests: dirty pages and send heartbeats.
 
-   Words of their command line: pages dirtied per tick of a millisecond, and pages of the set. Every
-   5 ms a byte goes to the first serial port: a count of seven bits, and the eighth as soon as a page
-   of the set was not as this guest left it, which is what lost or old pages look like. */
+   Arguments: pages dirtied per 1 ms tick, and pages in the working set. Every 5 ms one byte goes to
+   the first serial port. Its low seven bits are a counter. The high bit is set once a page differs
+   from what the guest last wrote, which indicates a lost or stale page. */
 
 typedef unsigned char u8;
 typedef unsigned short u16;

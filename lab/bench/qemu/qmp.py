@@ -1,4 +1,4 @@
-"""What QEMU is told, and what is read from its answers and from its guest's beats."""
+"""QEMU's command line and migration settings, and parsing of its output and guest heartbeats."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -9,7 +9,7 @@ from protocol.names import PAGE_BYTES
 BEAT_S = 0.005
 TICKS_PER_S = 1000
 LOST = 0x80
-"""Set in a beat once the guest has found a page that was not as it left it."""
+"""Set in a heartbeat once the guest has found a corrupted page."""
 
 _COUNT = 0x7F
 NO_LIMIT_BYTES_PER_S = 1 << 40
@@ -19,18 +19,18 @@ Word = Mapping[str, Any]
 
 @dataclass(frozen=True, slots=True)
 class QemuWay:
-    """One way to migrate with QEMU. `post_copy_after`: passes of pre-copy before the switch."""
+    """A QEMU migration configuration. `post_copy_after` is the number of pre-copy rounds."""
 
     name: str
     downtime_ms: int = 300
     streams: int = 0
-    """Channels of multifd; 0 for its plain stream."""
+    """The number of multifd channels; 0 for a single plain stream."""
 
     compression: str = "none"
     post_copy_after: int | None = None
     rate_bytes_per_s: int = NO_LIMIT_BYTES_PER_S
     on_linux: bool = False
-    """Its guest is a Linux with one program, and not that program alone."""
+    """Run the guest program on Linux instead of on bare metal."""
 
     @property
     def capabilities(self) -> list[Word]:
@@ -61,26 +61,26 @@ POST_COPY_LINUX = replace(POST_COPY, name="QEMU post-copy, Linux", on_linux=True
 
 @dataclass(frozen=True, slots=True)
 class QemuLoad:
-    """What QEMU's guest does: bytes written in each second, spread in turns over a set."""
+    """The QEMU guest's workload: sequential writes over a working set at a fixed rate."""
 
     rate_bytes_per_s: int = 0
     set_bytes: int = 0
 
     @property
     def words(self) -> str:
-        """For the guest: pages for each tick, and pages of the set."""
+        """The guest's arguments: pages per tick, and pages in the working set."""
         per_tick = round(self.rate_bytes_per_s / TICKS_PER_S / PAGE_BYTES)
         return f"{per_tick} {self.set_bytes // PAGE_BYTES}"
 
     @property
     def sweep_s(self) -> float:
-        """How long the guest takes to look at every page of its set."""
+        """The time that the guest takes to check every page of its working set."""
         return self.set_bytes / self.rate_bytes_per_s if self.rate_bytes_per_s else 0.0
 
 
 @dataclass(slots=True)
 class Heard:
-    """What came over a serial port, and when."""
+    """The heartbeats received on a serial port, with their arrival times."""
 
     moments: list[float] = field(default_factory=list)
     beats: list[int] = field(default_factory=list)
@@ -92,8 +92,10 @@ class Heard:
 
 @dataclass(frozen=True, slots=True)
 class QemuMove:
-    """One migration. `gap_s`: from the guest's last beat on the source to its first on the target,
-    of which a beat's own time is about `BEAT_S`. `well`: its guest went on and its pages are right.
+    """The result of one QEMU migration.
+
+    `gap_s` runs from the last heartbeat on the source to the first on the target and includes about
+    `BEAT_S` of ordinary interval. `well` means that the guest resumed with intact memory.
     """
 
     total_s: float
@@ -109,7 +111,7 @@ class QemuMove:
 def argv(
     program: str, memory: Sequence[str], boot: Sequence[str], sockets: Mapping[str, str]
 ) -> list[str]:
-    """One of the pair: a machine with nothing but memory, a processor and a serial port."""
+    """Return the command line of a machine with only memory, one CPU and a serial port."""
     size, backend = memory
     return [
         *(program, "-accel", "tcg", "-machine", "pc,memory-backend=ram0", "-smp", "1"),
@@ -125,20 +127,20 @@ def gap_s(source: Heard, target: Heard) -> float:
 
 
 def why_not_well(source: Heard, target: Heard) -> str:
-    """What is wrong with the guest after its migration; nothing if it goes on as it should."""
+    """Return what is wrong with the migrated guest, or an empty string."""
     if not target.beats:
-        return "The guest says nothing on the target."
+        return "The guest sent no heartbeat on the target."
     if (target.beats[0] & _COUNT) != (source.beats[-1] + 1 & _COUNT):
-        return f"After beat {source.beats[-1] & _COUNT} came {target.beats[0] & _COUNT}."
+        return f"Heartbeat {source.beats[-1] & _COUNT} was followed by {target.beats[0] & _COUNT}."
     if any(beat & LOST for beat in (*source.beats, *target.beats)):
-        return "The guest found a page that was not as it left it."
+        return "The guest found a corrupted page."
     return ""
 
 
 def read_version(text: str) -> tuple[int, int]:
-    """Of `QEMU emulator version 10.0.2 (Debian ...)`."""
+    """Parse output such as `QEMU emulator version 10.0.2 (Debian ...)`."""
     words = text.split("version", 1)
     if len(words) < 2:
-        raise ValueError(f"{text[:60]!r} names no version of QEMU")
+        raise ValueError(f"no QEMU version in {text[:60]!r}")
     major, minor, *_ = words[1].split()[0].split(".")
     return int(major), int(minor)

@@ -1,8 +1,7 @@
-"""What a guest that writes its disk gets and feels: directly and through the owner, and when the
-owner of its volume changes.
+"""Guest disk throughput, direct and redirected, and the I/O pause when a volume's owner changes.
 
-Guests write as fast as they may, eight entries of 64 KiB at a time, each on stable storage before
-it is counted. What they have counted is read from their shared memory; nobody is asked for it.
+The fast guest writes eight 64 KiB entries at a time and counts each once it is on stable storage.
+The counters are read from the guests' shared memory.
 """
 
 import asyncio
@@ -27,15 +26,16 @@ from lab.recording.worker_probe import WorkerProbe, workers
 from lab.topology.topology import Topology, parse_topology
 from protocol.io.clock import boottime
 from protocol.names import QuorumMode, Timing
+from protocol.units import plural
 
 NODES = ("node1", "node2", "node3")
 TIMING = Timing(delay_s=1.0, threshold=5)
-"""The field's own: what a death costs is told for these."""
+"""The Windows defaults; the pause after an owner failure is reported for these."""
 
 FAST, SLOW = "fast", "slow"
 ENTRY_BYTES = 64 * 1024
 GUESTS = {FAST: f"ledger:rate=4GB/s,entry={ENTRY_BYTES}", SLOW: "ledger:rate=400KiB/s,entry=4096"}
-"""One that writes as much as it can, one whose pauses show."""
+"""The fast guest measures throughput; the slow one reveals pauses."""
 
 MEASURED_S = 3.0
 PAUSE_LOOK_S = 0.002
@@ -43,12 +43,12 @@ WITHIN_S = 60.0
 REDIRECTED_MIN = 0.4
 MOVE_MAX_S = 2.0
 DEATHS_MAX = 3
-"""A death takes half a minute with these clocks."""
+"""Each owner failure takes half a minute with this timing."""
 
 
 @dataclass(frozen=True, slots=True)
 class Storage:
-    """Everything that was measured, in bytes per second and in seconds."""
+    """Throughputs in bytes per second and pauses in seconds."""
 
     direct: list[float]
     redirected: list[float]
@@ -57,7 +57,7 @@ class Storage:
 
     @property
     def ratios(self) -> list[float]:
-        """Redirected beside the direct run of the same round."""
+        """Redirected throughput relative to direct throughput in the same round."""
         both = zip(self.direct, self.redirected, strict=True)
         return [through / straight for straight, through in both]
 
@@ -75,7 +75,7 @@ class Storage:
 
 
 def death_max_s() -> float:
-    """Detection, promises that run out, arbitration, and two seconds."""
+    """Return the pause limit: detection, lease expiry and arbitration, plus two seconds."""
     return until_view_s(Case(QuorumMode.NODE_MAJORITY, len(NODES), Dies.ANY), TIMING) + 2.0
 
 
@@ -95,7 +95,7 @@ def topology() -> Topology:
 
 
 async def storage(rounds: int, folder: Path, note: Callable[[str], None]) -> Storage:
-    """`rounds` of direct and redirected in turns, as many moves, and a few deaths of the owner."""
+    """Measure interleaved direct and redirected writes, then owner moves, then owner failures."""
     direct, redirected, moves, deaths = list[float](), list[float](), list[float](), list[float]()
     async with running(topology(), Home(folder / "home")) as cluster:
         owner = await owner_of(cluster)
@@ -116,7 +116,7 @@ async def storage(rounds: int, folder: Path, note: Callable[[str], None]) -> Sto
                 await _move(cluster, guest_node)
             victim = await owner_of(cluster)
             deaths.append(await _pause(cluster, partial(kill_node, cluster.lab, victim)))
-            note(f"death {number}: {deaths[-1]:.3f} s")
+            note(f"owner failure {number}: {deaths[-1]:.3f} s")
             cluster.lab = await restart_node(cluster.lab, victim)
             await cluster.until_node(victim, "Up", WITHIN_S)
             await _until_direct(cluster)
@@ -172,7 +172,7 @@ async def _until_direct(cluster: Cluster) -> None:
 
 
 async def _speed(cluster: Cluster, on: bool) -> float:
-    """Bytes per second that the guest counted as safe."""
+    """Return the guest's durable write rate in bytes per second."""
     await redirect(cluster, on)
     with guest_of(cluster, FAST) as guest:
         began_s, began = boottime(), guest.steps
@@ -181,7 +181,7 @@ async def _speed(cluster: Cluster, on: bool) -> float:
 
 
 async def _move(cluster: Cluster, guest_node: str) -> None:
-    """To a node that is neither the owner nor the guest's."""
+    """Move the volume to a node that is neither its owner nor the guest's node."""
     before = await owner_of(cluster)
     to = next(node for node in NODES if node not in (before, guest_node))
     await cluster.api.post("/volumes/Volume1/move", {"to": to})
@@ -194,7 +194,7 @@ async def _move(cluster: Cluster, guest_node: str) -> None:
 
 
 async def _pause(cluster: Cluster, deed: Callable[[], Any]) -> float:
-    """The longest time in which the guest counted nothing, from the deed until it is well again."""
+    """Run `action` and return the guest's longest I/O stall until it has recovered."""
     with guest_of(cluster, SLOW) as guest:
         task = asyncio.ensure_future(deed())
         longest_s, since_s, steps, began_s = 0.0, boottime(), guest.steps, boottime()
@@ -210,11 +210,11 @@ async def _pause(cluster: Cluster, deed: Callable[[], Any]) -> float:
                 await task
                 return longest_s
             if now_s - began_s > WITHIN_S:
-                raise LabError(f"the guest counts nothing for {now_s - since_s:.1f} s")
+                raise LabError(f"the guest has completed no write for {now_s - since_s:.1f} s")
 
 
 async def _is_served(cluster: Cluster) -> bool:
-    """The dead owner was noticed, and another one is online."""
+    """Return whether the volume is in direct mode with an owner that is up."""
     with contextlib.suppress(ShellError):
         (volume,) = await cluster.api.get("/volumes")
         nodes = {row["name"]: row["state"] for row in await cluster.api.get("/nodes")}
@@ -224,11 +224,11 @@ async def _is_served(cluster: Cluster) -> bool:
 
 @contextlib.contextmanager
 def guest_of(cluster: Cluster, vm: str) -> Iterator[WorkerProbe]:
-    """The one copy of a VM that runs; its memory is read for as long as the context lasts."""
+    """Yield a probe on the shared memory of the VM's only worker."""
     found: list[WorkerProbe] = workers(cluster.lab, vm)
     try:
         if len(found) != 1:
-            raise LabError(f"{vm} has {len(found)} workers where one is measured")
+            raise LabError(f"{vm} has {plural(len(found), 'worker')}, expected 1")
         yield found[0]
     finally:
         for one in found:
@@ -248,7 +248,7 @@ def as_table(found: Storage) -> rich.table.Table:
         table.add_column(heading, justify=side)  # type: ignore[arg-type]
     table.add_row("direct writes, MB/s", spread(found.direct, 1e-6), "")
     table.add_row("redirected writes, MB/s", spread(found.redirected, 1e-6), "")
-    table.add_row("redirected beside direct", spread(found.ratios), f">= {REDIRECTED_MIN}")
+    table.add_row("redirected / direct", spread(found.ratios), f">= {REDIRECTED_MIN}")
     table.add_row("pause, owner moved, s", spread(found.moves), f"< {MOVE_MAX_S:g}")
-    table.add_row("pause, owner dead, s", spread(found.deaths), f"< {death_max_s():.1f}")
+    table.add_row("pause, owner killed, s", spread(found.deaths), f"< {death_max_s():.1f}")
     return table

@@ -1,6 +1,4 @@
-"""Initiators against each other on a target that is not ours, and targets against each other with
-one initiator: in turns, as ratios with their spread.
-"""
+"""Interleaved iSCSI benchmarks: two initiators on tgtd, and two targets with the same initiator."""
 
 import asyncio
 import contextlib
@@ -26,6 +24,7 @@ from agent.storage.iscsi.io.connection import Portal
 from agent.storage.iscsi.io.device import IscsiLun
 from agent.storage.iscsi.io.targets import Account, IscsiLuns, Settings
 from hvlab._root import child_environment
+from lab.bench.labels import label
 from lab.bench.migration.page_path import in_words
 from lab.bench.tgtd import TARGET, tgtd
 
@@ -40,7 +39,7 @@ IQN = "iqn.2026-01.hvlab:bench"
 
 @dataclass(slots=True)
 class Duel:
-    """One kind of load, and what both sides managed, a pair for each round, in bytes per second."""
+    """The throughput of both sides under one workload, in bytes per second for each round."""
 
     name: str
     goal: float
@@ -63,7 +62,7 @@ class Duel:
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """Where a target listens, and the number of its disk."""
+    """A target's port and LUN number."""
 
     port: int
     lun: int
@@ -96,7 +95,7 @@ def own(folder: Path, lun_bytes: int = LUN_BYTES) -> Iterator[Place]:
 
 
 def libiscsi(place: Place, length: int, depth: int, scattered: bool) -> float:
-    """What `iscsi-perf` reads, in bytes per second."""
+    """Return the read throughput of `iscsi-perf` in bytes per second."""
     url = f"iscsi://127.0.0.1:{place.port}/{TARGET}/{place.lun}"
     words = ["iscsi-perf", "-m", str(depth), "-b", str(length // 512), *["-r"] * scattered, url]
     began = time.monotonic()
@@ -108,12 +107,14 @@ def libiscsi(place: Place, length: int, depth: int, scattered: bool) -> float:
         text, _ = process.communicate()
     found = re.findall(r"iops average (\d+)", text)
     if not found:
-        raise RuntimeError(f"iscsi-perf said after {time.monotonic() - began:.1f} s: {text[-200:]}")
+        raise RuntimeError(
+            f"iscsi-perf reported no result after {time.monotonic() - began:.1f} s: {text[-200:]}"
+        )
     return float(found[-1]) * length
 
 
 def fio(path: Path, length: int, scattered: bool, writes: bool = False) -> float:
-    """What one thread of `fio` moves to or from the disk's file itself, in bytes per second."""
+    """Return the throughput of one `fio` thread on the backing file, in bytes per second."""
     how = ("rand" if scattered else "") + ("write" if writes else "read")
     words = ["fio", "--name=file", f"--filename={path}", f"--rw={how}", f"--bs={length}"]
     words += ["--ioengine=psync", "--time_based", f"--runtime={RUN_S:g}", "--output-format=json"]
@@ -126,7 +127,7 @@ Load = Callable[[IscsiLun, int], Coroutine[None, None, None]]
 
 
 async def _all(load: Load, depth: int, lun: IscsiLun, length: int) -> float:
-    """The same load several times at once, for a while: bytes per second."""
+    """Run `load` at queue depth `depth` for RUN_S and return bytes per second."""
     done = 0
     end = time.monotonic() + RUN_S
 
@@ -164,12 +165,12 @@ async def _measured(place: Place, length: int, depth: int, scattered: bool, writ
 
 
 def ours(place: Place, length: int, depth: int, scattered: bool, writes: bool = False) -> float:
-    """What our initiator moves, in bytes per second."""
+    """Return the throughput of hvlab's initiator in bytes per second."""
     return uvloop.run(_measured(place, length, depth, scattered, writes))
 
 
 def initiators(rounds: int, note: Callable[[str], None]) -> list[Duel]:
-    """Ours beside libiscsi, on one tgtd."""
+    """Compare hvlab's initiator with libiscsi on one tgtd."""
     small = Duel("4 KiB random reads, initiators on tgtd", GOAL_INITIATOR)
     large = Duel("1 MiB sequential reads, initiators on tgtd", GOAL_INITIATOR)
     with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
@@ -185,12 +186,14 @@ def initiators(rounds: int, note: Callable[[str], None]) -> list[Duel]:
 
 
 def filled(place: Place) -> None:
-    """Give every block of the disk some memory behind it, or the first round reads holes."""
+    """Write the whole disk so that the first round does not read holes."""
     ours(place, LARGE_BYTES, LARGE_DEPTH, False, writes=True)
 
 
 def targets(rounds: int, note: Callable[[str], None]) -> list[Duel]:
-    """Our target beside tgtd: large transfers by our initiator, small reads by libiscsi."""
+    """Compare hvlab's target with tgtd: large transfers by hvlab's initiator, small reads by
+    libiscsi.
+    """
     reads = Duel("1 MiB sequential reads, targets by our initiator", GOAL_TARGET)
     writes = Duel("1 MiB sequential writes, targets by our initiator", GOAL_TARGET)
     small = Duel("4 KiB random reads, targets by libiscsi", GOAL_TARGET_SMALL)
@@ -211,11 +214,9 @@ def targets(rounds: int, note: Callable[[str], None]) -> list[Duel]:
 
 
 def files(rounds: int, note: Callable[[str], None]) -> list[Duel]:
-    """What our initiator gets from our target beside what `fio` gets from the very file: how much
-    the way over iSCSI costs. No goal, but an upper bound.
-    """
+    """Compare iSCSI with `fio` on the same backing file. This is an upper bound, not a goal."""
     if shutil.which("fio") is None:
-        note("fio is not installed (Debian package fio): the file itself is not measured")
+        note("fio is not installed (Debian package fio): skipping the backing file baseline")
         return []
     loads = {
         "1 MiB sequential reads": (LARGE_BYTES, LARGE_DEPTH, False, False),
@@ -227,7 +228,7 @@ def files(rounds: int, note: Callable[[str], None]) -> list[Duel]:
         filled(place)
         (file,) = (Path(folder) / "san" / "luns").glob("*.img")
         for turn in range(min(rounds, ROUNDS_MAX)):
-            note(f"the file, round {turn + 1}")
+            note(f"backing file, round {turn + 1}")
             for name, (length, depth, scattered, writes) in loads.items():
                 duels[name].ours.append(ours(place, length, depth, scattered, writes))
                 duels[name].theirs.append(fio(file, length, scattered, writes))
@@ -237,11 +238,11 @@ def files(rounds: int, note: Callable[[str], None]) -> list[Duel]:
 def as_table(title: str, duels: list[Duel]) -> rich.table.Table:
     table = rich.table.Table(title=title, caption="median (min - max)")
     table.add_column("load")
-    for heading in ("ours, MB/s", "theirs, MB/s", "ratio", "goal"):
+    for heading in ("measured, MB/s", "baseline, MB/s", "ratio", "goal"):
         table.add_column(heading, justify="right")
     for duel in duels:
         table.add_row(
-            duel.name,
+            label(duel.name),
             in_words([rate / 1e6 for rate in duel.ours]),
             in_words([rate / 1e6 for rate in duel.theirs]),
             in_words(duel.ratios),

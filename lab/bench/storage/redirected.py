@@ -1,6 +1,6 @@
-"""File data of a shared volume: straight to the disk beside through the owner, in turns.
+"""Compare direct and redirected I/O on a shared volume, interleaved.
 
-Target, owner and client are a process each, as they are in a lab; the client is this one.
+As in a lab, target, owner and client are separate processes. This process is the client.
 """
 
 import asyncio
@@ -49,7 +49,7 @@ GOAL_REDIRECTED, GOAL_FIRST = 0.4, 0.5
 
 @asynccontextmanager
 async def _disk(port: int, me: Incarnation, formats: bool = False) -> AsyncIterator[IscsiLun]:
-    """The one disk of the target, registered under this life's first key."""
+    """Open the target's only LUN, registered with this incarnation's first key."""
     account = Account(f"iqn.2026-01.hvlab:{me}", TARGET)
     luns = IscsiLuns([Portal("127.0.0.1", port)], account, Settings(unguarded=True))
     await luns.start()
@@ -69,7 +69,7 @@ async def _disk(port: int, me: Incarnation, formats: bool = False) -> AsyncItera
 
 
 async def own(port: int) -> None:
-    """Serve the volume until standard input ends."""
+    """Serve the volume as its owner until standard input closes."""
     loop = asyncio.get_running_loop()
     async with _disk(port, OWNER, formats=True) as lun:
         key = RegistrationKey(key_of_life(CLUSTER, OWNER) + b"\1")
@@ -87,7 +87,7 @@ async def own(port: int) -> None:
 
 
 class Client:
-    """This process's use of the volume, and the ways it can be told to go."""
+    """A volume client that can switch between direct and redirected mode."""
 
     def __init__(self, use: VolumeUse, port: int) -> None:
         self.use = use
@@ -104,7 +104,7 @@ class Client:
                 await asyncio.sleep(0.01)
 
     async def opened(self) -> VhdFile:
-        """A virtual disk that was never written."""
+        """Create and open a new, unwritten virtual disk."""
         await self.volumes.remove_folder(VOLUME, "/vm1")
         await self.volumes.make_vhd(VOLUME, VHD, VHD_BYTES)
         return await self.volumes.open_vhd(VOLUME, VHD, VM, Epoch(1))
@@ -128,7 +128,7 @@ async def _client(target_port: int, owner_port: int, disk: DiskId) -> AsyncItera
 
 
 async def _moved(file: VhdFile, writes: bool) -> float:
-    """Bytes per second, one request after the other, several under way."""
+    """Return sequential throughput at queue depth DEPTH, in bytes per second."""
     buffers = [memoryview(bytearray(REQUEST_BYTES)) for _ in range(DEPTH)]
     done, turn, count = 0, iter(range(1 << 40)), VHD_BYTES // REQUEST_BYTES
     began = time.monotonic()
@@ -148,7 +148,7 @@ async def _moved(file: VhdFile, writes: bool) -> float:
 
 
 async def _filled(file: VhdFile) -> float:
-    """Bytes per second of the first writes that the disk ever sees, until they are stable."""
+    """Write and flush the whole disk once, and return bytes per second."""
     buffer, turn = memoryview(bytes(REQUEST_BYTES)), iter(range(0, VHD_BYTES, REQUEST_BYTES))
     began = time.monotonic()
 
@@ -184,9 +184,7 @@ async def _rounds(
 
 
 def redirected(rounds: int, note: Callable[[str], None]) -> list[Duel]:
-    """Through the owner ("ours") beside straight to the disk ("theirs"), by one client; and first
-    writes beside later ones.
-    """
+    """Compare redirected ("ours") with direct ("theirs") I/O, and first writes with overwrites."""
     with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
         with initiators.own(Path(folder), LUN_BYTES) as place:
             words = [sys.executable, "-m", "lab.bench.storage.redirected", str(place.port)]

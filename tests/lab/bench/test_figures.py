@@ -11,7 +11,7 @@ def test_a_spread_is_the_median_with_the_least_and_the_greatest() -> None:
 
 
 def test_nothing_has_no_median() -> None:
-    with pytest.raises(ValueError, match="no figure"):
+    with pytest.raises(ValueError, match="empty sample"):
         Spread.of([])
 
 

@@ -12,7 +12,7 @@ def test_what_was_received_counts() -> None:
 
 @pytest.mark.parametrize(
     ("told", "why"),
-    [("", "did not say"), ("{}", "did not say"), ('{"error": "unable to connect"}', "unable")],
+    [("", "no throughput"), ("{}", "no throughput"), ('{"error": "unable to connect"}', "unable")],
 )
 def test_an_answer_without_a_speed_is_an_error(told: str, why: str) -> None:
     with pytest.raises(LabError, match=why):

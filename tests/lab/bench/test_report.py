@@ -88,7 +88,7 @@ def test_a_report_is_one_file_that_reads_nothing_from_elsewhere() -> None:
     assert len(section.pictures) == 4
     assert not re.search(r"<(script|link|img|iframe)|@import|url\(h", text)
     assert "There is no migration policy &lt;of&gt; that name." in text
-    assert "load average before it began: 0.10, 0.20, 0.30" in text
+    assert "load average at start: 0.10, 0.20, 0.30" in text
     for drawn in re.findall(r"<svg.*?</svg>", text, re.DOTALL):
         assert xml.fromstring(drawn).tag.endswith("svg")
 
@@ -100,8 +100,8 @@ def test_a_report_of_forecasts_has_every_picture_that_explains_a_migration() -> 
 
     shown = " ".join(about for _, about in section.pictures)
     for words in (
-        "Where the time went",
-        "dirty at the end of each round",
+        "Timeline",
+        "Dirty memory at the end of each round",
         "Unique bytes dirtied",
         "predicted and measured",
     ):

@@ -69,7 +69,10 @@ def test_a_failover_is_within_the_sum_or_says_what_is_not() -> None:
     assert ONCE.trouble is None
     assert "view" in str(replace(ONCE, held_s=1.3).trouble)
     assert "all VMs" in str(replace(ONCE, last_s=3.0).trouble)
-    assert replace(ONCE, wrong=("vm1 runs 2 times",)).trouble == "vm1 runs 2 times"
+    assert (
+        replace(ONCE, wrong=("vm1 has 2 running instances",)).trouble
+        == "vm1 has 2 running instances"
+    )
 
 
 def test_rounds_of_one_case_are_told_as_their_median_and_spread() -> None:
@@ -85,10 +88,10 @@ def test_rounds_of_one_case_are_told_as_their_median_and_spread() -> None:
     [
         ([Seen("node2", changed_s=10.0)], ""),
         ([Seen("node3", runs=False), Seen("node2", changed_s=10.0)], ""),
-        ([], "runs 0 times"),
-        ([Seen("node2", changed_s=10.0), Seen("node3", changed_s=10.0)], "runs 2 times"),
-        ([Seen("node1", changed_s=10.0)], "runs 1 times"),
-        ([Seen("node2", changed_s=8.0)], "before it had ended"),
+        ([], "has 0 running instances"),
+        ([Seen("node2", changed_s=10.0), Seen("node3", changed_s=10.0)], "has 2 running instances"),
+        ([Seen("node1", changed_s=10.0)], "has 1 running instance"),
+        ([Seen("node2", changed_s=8.0)], "before it had stopped"),
     ],
 )
 def test_a_vm_runs_elsewhere_exactly_once_and_never_before_it_has_ended(

@@ -22,7 +22,7 @@ def test_a_single_one_of_a_thousand_clients_that_waits_too_long_is_a_miss() -> N
     row = waits(OVER[1000], [good, good, bad])
 
     assert not row.is_held
-    assert "sent again: 1: 1200" in row.beside
+    assert "retransmission: 1: 1200" in row.beside
 
 
 def test_without_a_migration_there_is_no_verdict() -> None:

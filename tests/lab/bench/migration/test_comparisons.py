@@ -36,7 +36,9 @@ def test_names_are_measured_once_and_in_their_order() -> None:
 def test_goals_are_chosen_by_name_and_what_is_none_is_refused() -> None:
     assert rows_of("") == []
     assert rows_of("blackout, post-copy") == ["blackout", "post-copy"]
-    with pytest.raises(typer.BadParameter, match="no goal 'speed': choose of page-path, total"):
+    with pytest.raises(
+        typer.BadParameter, match="unknown goal 'speed': choose from page-path, total"
+    ):
         rows_of("speed")
 
 

@@ -112,9 +112,9 @@ def test_each_part_of_a_blackout_is_shown_with_its_spread() -> None:
     row = rows(book(BLACKOUT))["blackout without the flush of S11, guest at 20 MB/s over 64 MiB"]
 
     assert row.figures == pytest.approx([8.0, 8.0])
-    assert "4.00 (4.00 to 4.00) ms without all of S11" in row.beside
-    assert "S10: 1.00 (1.00 to 1.00) ms" in row.beside
-    assert "S11: 6.00 (6.00 to 6.00) ms" in row.beside
+    assert "4.00 (4.00 to 4.00) ms without the commit" in row.beside
+    assert "storage: 1.00 (1.00 to 1.00) ms" in row.beside
+    assert "commit: 6.00 (6.00 to 6.00) ms" in row.beside
     assert "whole: 10.0 (10.0 to 10.0) ms" in row.beside
     assert "stolen by the host: 25.0 (25.0 to 25.0) %" in row.beside
 

@@ -19,7 +19,7 @@ def test_the_large_vm_has_room_twice_beside_the_small_one(free_gib: int, gib: in
 
 
 def test_a_machine_without_room_for_a_larger_vm_says_so() -> None:
-    with pytest.raises(LabError, match="no room here for two VMs of 2GiB"):
+    with pytest.raises(LabError, match="memory for two VMs of 2GiB"):
         large_bytes(GIB, 6 * GIB)
 
 

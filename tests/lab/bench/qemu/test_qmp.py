@@ -68,9 +68,9 @@ def test_a_guest_that_goes_on_counting_is_well() -> None:
 @pytest.mark.parametrize(
     ("target", "why"),
     [
-        (Heard(), "says nothing"),
-        (heard(9, 3), "After beat 4 came 9"),
-        (heard(5, 3, bits=LOST), "not as it left it"),
+        (Heard(), "no heartbeat"),
+        (heard(9, 3), "4 was followed by 9"),
+        (heard(5, 3, bits=LOST), "corrupted page"),
     ],
 )
 def test_a_guest_that_is_silent_or_forgot_or_lost_a_page_is_not_well(
@@ -83,5 +83,5 @@ def test_a_version_is_read_as_debian_writes_it() -> None:
     text = "QEMU emulator version 10.0.2 (Debian 1:10.0.2+ds-2)\nCopyright"
 
     assert read_version(text) == (10, 0)
-    with pytest.raises(ValueError, match="names no version"):
+    with pytest.raises(ValueError, match="no QEMU version"):
         read_version("command not found")
