@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from lab.bench.labels import label
 from lab.bench.migration.comparing import Compared, Found, as_data
 from lab.bench.migration.comparisons import BY_NAME
 from lab.bench.migration.goals import FORECASTS
@@ -108,7 +109,8 @@ def test_a_report_of_forecasts_has_every_picture_that_explains_a_migration() -> 
         assert words in shown
     for picture, _ in section.pictures:
         for case in FORECASTS.cases:
-            assert picture.count(f">{escape(case.name)}<") == 1, "one colour, and one word for it"
+            legend = f">{escape(label(case.name))}<"
+            assert picture.count(legend) == 1, "one colour, and one word for it"
 
 
 def test_a_verdict_stands_out() -> None:

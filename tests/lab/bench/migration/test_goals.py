@@ -116,7 +116,7 @@ def test_each_part_of_a_blackout_is_shown_with_its_spread() -> None:
     assert "storage: 1.00 (1.00 to 1.00) ms" in row.beside
     assert "commit: 6.00 (6.00 to 6.00) ms" in row.beside
     assert "whole: 10.0 (10.0 to 10.0) ms" in row.beside
-    assert "stolen by the host: 25.0 (25.0 to 25.0) %" in row.beside
+    assert "CPU steal: 25.0 (25.0 to 25.0) %" in row.beside
 
 
 def test_a_flush_takes_time_and_leaves_nothing_behind(tmp_path: Path) -> None:
